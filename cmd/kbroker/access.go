@@ -52,7 +52,7 @@ type access struct {
 func newAccess(t target, port connection.HTTPPort, commandConfig string) (access, error) {
 	a := access{listeners: t.cfg.Listeners, file: "--command-config", tls: port.TLS}
 	namesHTTP := !isDefault(t.cfg, "http") || !t.usesConfiguredHTTP()
-	a.listenersUnknown = namesHTTP && isDefault(t.cfg, "listen")
+	a.listenersUnknown = namesHTTP && isDefault(t.cfg, "listen") && !t.isService
 	flags := t.clientFlags()
 	ofFlags, err := flags.Credentials()
 	if err != nil {

@@ -133,7 +133,7 @@ func (p program) main(ctx context.Context, args []string) int {
 		fmt.Fprintf(p.errOut, "kbroker: %s (see '%s --help')\n", text.Printable(oneLine(err)), cmd.CommandPath())
 		return 2
 	}
-	fmt.Fprintf(p.errOut, "kbroker: %s\n", text.Printable(oneLine(err)))
+	fmt.Fprintf(p.errOut, "kbroker: %s\n", text.Printable(oneLine(withServiceError(cmd, err))))
 	return 1
 }
 

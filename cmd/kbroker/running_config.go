@@ -28,48 +28,49 @@ func (p program) settingsToShow(cmd *cobra.Command, running, all bool) (httpapi.
 	if hasClientFlag && !running {
 		return httpapi.Settings{}, usageError{errors.New("--client-config and --tls-ca require --running")}
 	}
-	t := configuredTarget(nil)
-	if running {
-		var err error
-		if t, err = newTarget(cmd, nil); err != nil {
-			return httpapi.Settings{}, err
-		}
-		if t.file.Path != "" || !targetsService(cmd) {
-			return fetchSettings(cmd.Context(), t, all)
-		}
-	}
-	if !targetsService(cmd) {
+	if !running && !targetsService(cmd) {
 		cfg, err := sources.Load(cmd.Flags())
 		if err != nil {
 			return httpapi.Settings{}, err
 		}
 		return settingsOf(cfg, all), cfg.StartRefusal
 	}
-	cfg, unreadable := serviceConfig()
-	// If the service's files can't be read, query the default HTTP address, because the service probably listens there.
-	if unreadable != nil {
-		var err error
-		if cfg, err = config.New(config.Given{}); err != nil {
-			return httpapi.Settings{}, err
-		}
+
+	t, err := settingsTarget(cmd, running)
+	if err != nil {
+		return httpapi.Settings{}, err
 	}
-	t.cfg = cfg
 	settings, err := fetchSettings(cmd.Context(), t, all)
 	switch {
+	case !t.isService:
+		return settings, err
 	case err == nil:
-		fmt.Fprintf(p.errOut, "Showing the configuration of the broker running at %s.\n", text.Printable(cfg.HTTP))
-		if unreadable != nil {
-			fmt.Fprintf(p.errOut, "Cannot read the service's configuration files: %s\n", text.Printable(oneLine(unreadable)))
+		fmt.Fprintf(p.errOut, "Showing the configuration of the broker running at %s.\n", text.Printable(t.cfg.HTTP))
+		if t.serviceErr != nil {
+			fmt.Fprintf(p.errOut, "Cannot read the service's configuration files: %s\n",
+				text.Printable(oneLine(t.serviceErr)))
 		}
 		return settings, nil
-	case unreadable != nil:
-		return settings, unreadable
-	case running:
+	case running || t.serviceErr != nil:
 		return settings, err
 	}
 	fmt.Fprintf(p.errOut, "Showing the service's configuration files in %s, because the broker is unavailable: %s\n",
 		serviceDir, text.Printable(oneLine(err)))
-	return settingsOf(cfg, all), cfg.StartRefusal
+	return settingsOf(t.cfg, all), t.cfg.StartRefusal
+}
+
+// settingsTarget returns the broker that kbroker config queries. Without --running, that is the systemd service.
+func settingsTarget(cmd *cobra.Command, running bool) (target, error) {
+	if running {
+		return newTarget(cmd, nil)
+	}
+	defaults, err := config.New(config.Given{})
+	if err != nil {
+		return target{}, err
+	}
+	t := configuredTarget(defaults)
+	t.useService(cmd)
+	return t, nil
 }
 
 func settingsOf(cfg *config.Config, all bool) httpapi.Settings {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -23,23 +24,54 @@ var serviceDir = "/etc/kbroker"
 // serviceEnvironment holds the variables that packaging/kbroker.service sets before systemd reads the EnvironmentFile.
 var serviceEnvironment = []string{"KBROKER_PROFILE=production"}
 
+// loginSettings say who runs a command, and not which broker is meant.
+var loginSettings = []string{"user", "user-file"}
+
 // targetsService reports whether a command should use the configuration of the systemd service. That is the case if
 // kbroker is installed from an OS package, and no broker flag or environment variable is set, nor that of an exec run.
-func targetsService(cmd *cobra.Command) bool {
+// The settings in except don't count.
+func targetsService(cmd *cobra.Command, except ...string) bool {
 	if os.Getenv(execURLVariable) != "" {
 		return false
 	}
 	if _, err := os.Stat(filepath.Join(serviceDir, "server.properties")); errors.Is(err, fs.ErrNotExist) {
 		return false
 	}
-	ofBroker, given := brokerFlags(), false
-	ofBroker.VisitAll(func(f *pflag.Flag) {
-		given = given || cmd.Flags().Changed(f.Name) || os.Getenv(config.Environment(f.Name)) != ""
+
+	given := false
+	brokerFlags().VisitAll(func(f *pflag.Flag) {
+		// A command's own flag may have the name of a broker's, as --topic has.
+		hasFlag := cmd.Flags().Changed(f.Name) && config.IsFlag(cmd.Flags().Lookup(f.Name))
+		isSet := hasFlag || os.Getenv(config.Environment(f.Name)) != ""
+		if isSet && !slices.Contains(except, f.Name) {
+			given = true
+		}
 	})
 	return !given && !slices.ContainsFunc(os.Environ(), func(entry string) bool {
 		name, _, _ := strings.Cut(entry, "=")
 		return config.IsPropertyVariable(name)
 	})
+}
+
+// serviceErrorKey is the key in a command's context for the reason why it couldn't use the service's files.
+type serviceErrorKey struct{}
+
+// setServiceError sets the reason that withServiceError adds. It may be nil.
+func setServiceError(cmd *cobra.Command, err error) {
+	cmd.SetContext(context.WithValue(cmd.Context(), serviceErrorKey{}, err))
+}
+
+// withServiceError adds to a command's failure that it has used the defaults in place of the service's files.
+func withServiceError(cmd *cobra.Command, failure error) error {
+	if cmd.Context() == nil { // the command line was rejected before the command ran
+		return failure
+	}
+	unusable, _ := cmd.Context().Value(serviceErrorKey{}).(error)
+	if unusable == nil {
+		return failure
+	}
+	return fmt.Errorf("%w. The command has used the default settings, because it cannot use the service's files: %w",
+		failure, unusable)
 }
 
 // serviceConfig loads the configuration from the service's files. It ignores systemd drop-in files.

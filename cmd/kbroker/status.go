@@ -48,14 +48,12 @@ func (p program) statusCommand() *cobra.Command {
 				return err
 			}
 			r := report{log: "its log"}
-			if len(args) == 0 && t.file.Path == "" && targetsService(cmd) {
+			if t.isService {
 				r.log = "journalctl -u kbroker"
-				// If this user can't read the service's files, the default address is used.
-				if ofService, err := serviceConfig(); err == nil {
-					t.cfg = ofService
-				} else if !errors.Is(err, fs.ErrPermission) {
-					r.problem("the service's configuration is invalid", oneLine(err))
-				}
+			}
+			if t.serviceErr != nil && !errors.Is(t.serviceErr, fs.ErrPermission) {
+				r.problem("the service's configuration is invalid", oneLine(t.serviceErr))
+				setServiceError(cmd, nil) // the report has it
 			}
 			ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
 			defer cancel()

@@ -1,10 +1,12 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/url"
 	"os"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -20,10 +22,13 @@ type target struct {
 	// cfg has the broker's settings that the command was given. With client properties, it has no variables.
 	cfg  *config.Config
 	file connection.File
-	// flags has the client's own flags, and the command's argument.
+	// flags has the client's own flags, the user that the command was given, and its argument.
 	flags connection.Flags
-	// hasHTTPFlag and hasUserFlag are set if the command line itself has the setting, which then overrides file.
-	hasHTTPFlag, hasUserFlag bool
+	// hasHTTPFlag is set if the command line itself has the setting, which then overrides file.
+	hasHTTPFlag bool
+	// isService is set for the systemd service. If its files are unusable, serviceErr says why, and cfg has the defaults.
+	isService  bool
+	serviceErr error
 }
 
 // addClientFlags adds the connection flags that no broker has.
@@ -50,7 +55,6 @@ func connectionKind(cmd *cobra.Command) connection.Kind {
 func newTarget(cmd *cobra.Command, args []string) (t target, err error) {
 	flags := cmd.Flags()
 	t.hasHTTPFlag = flags.Changed("http")
-	t.hasUserFlag = flags.Changed("user") || flags.Changed("user-file")
 	t.flags = connection.Flags{ClientConfig: cmd.Flag("client-config").Value.String(),
 		CAFile: cmd.Flag("tls-ca").Value.String(), CommandLine: flags}
 	t.flags.Warn = func(format string, args ...any) { cmd.PrintErrln(text.Printable(fmt.Sprintf(format, args...))) }
@@ -64,8 +68,39 @@ func newTarget(cmd *cobra.Command, args []string) (t target, err error) {
 	if t.file, err = t.flags.ChooseFile(connectionKind(cmd)); err != nil {
 		return t, err
 	}
-	t.cfg, err = sources.LoadFrom(flags, t.variables(cmd, args))
-	return t, err
+	if t.cfg, err = sources.LoadFrom(flags, t.variables(cmd, args)); err != nil {
+		return t, err
+	}
+	if slices.ContainsFunc(loginSettings, flags.Changed) || t.file.Path == "" {
+		t.flags.User = firstUser(t.cfg)
+	}
+
+	if len(args) == 0 && t.file.Path == "" && targetsService(cmd, loginSettings...) {
+		t.useService(cmd)
+	}
+	return t, nil
+}
+
+// useService replaces the default settings with those of the systemd service, if its files are usable.
+func (t *target) useService(cmd *cobra.Command) {
+	t.isService = true
+	cfg, err := serviceConfig()
+	if err != nil {
+		t.serviceErr = err
+		setServiceError(cmd, err)
+		return
+	}
+	t.cfg = cfg
+	t.flags.User = cmp.Or(t.flags.User, firstUser(cfg))
+}
+
+// firstUser returns the first user of a broker's settings as NAME:PASSWORD, or "".
+func firstUser(cfg *config.Config) string {
+	user, password := cfg.FirstUser()
+	if user == "" {
+		return ""
+	}
+	return user + ":" + string(password)
 }
 
 // variables returns the environment variables that describe the target.
@@ -96,9 +131,6 @@ func (t target) clientFlags() connection.Flags {
 	f.TLS = t.cfg.TLS().On
 	if !isDefault(t.cfg, "http-tls") {
 		f.HTTPTLS = new(t.cfg.TLS().HTTP)
-	}
-	if user, password := t.cfg.FirstUser(); user != "" && (t.hasUserFlag || t.file.Path == "") {
-		f.User = user + ":" + string(password)
 	}
 	return f
 }
@@ -134,7 +166,7 @@ func (t target) httpPort() (connection.HTTPPort, error) {
 
 // configuredTarget returns the target that a broker's settings describe, for a command without connection flags.
 func configuredTarget(cfg *config.Config) target {
-	t := target{cfg: cfg}
+	t := target{cfg: cfg, flags: connection.Flags{User: firstUser(cfg)}}
 	_, _ = t.flags.ChooseFile(connection.HealthCheck) // there is no file to read
 	return t
 }

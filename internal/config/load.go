@@ -22,6 +22,12 @@ func AddFlags(flags *pflag.FlagSet) {
 	}
 }
 
+// IsFlag reports whether AddFlags has defined a flag.
+func IsFlag(f *pflag.Flag) bool {
+	_, ok := f.Value.(*flagValue)
+	return ok
+}
+
 // flagValue holds the arguments that a flag was given.
 type flagValue struct {
 	setting ownSetting
