@@ -110,7 +110,7 @@ func (c *ClientConfig) translateLibrdkafka() error {
 
 func addRenamedProperties(s Settings) (err error) {
 	usesTLS := strings.HasSuffix(strings.ToUpper(s.Property("security.protocol")), "SSL") ||
-		strings.HasPrefix(s.Property(HTTPURLProperty), "https://")
+		strings.Contains(s.Property(HTTPURLProperty), "https://")
 	needsStore := map[string]bool{"": true,
 		tlskeys.TruststoreType: usesTLS && s.Property(tlskeys.TruststoreLocation) == "",
 		tlskeys.KeystoreType:   usesTLS && s.Property(tlskeys.KeystoreLocation) == ""}

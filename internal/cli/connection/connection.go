@@ -73,6 +73,10 @@ type File struct {
 	Path string
 	// IsSaved is set for the saved connection, which the command line doesn't name.
 	IsSaved bool
+
+	// chosenURL is the file's HTTP port that has accepted a connection, or "". A command stays with it, because not every
+	// request may be repeated.
+	chosenURL string
 }
 
 // ChooseFile reads the file of --client-config. Without that flag, it reads the saved connection, if that applies.

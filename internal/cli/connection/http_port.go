@@ -1,6 +1,7 @@
 package connection
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -10,6 +11,7 @@ import (
 	"net/netip"
 	"net/url"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/kbroker/kbroker/internal/base/systemroots"
@@ -64,35 +66,26 @@ func (f *Flags) HTTPPort(local LocalBroker) (HTTPPort, error) {
 		return f.portAt(f.HTTP, file, local)
 	}
 
-	address, err := file.httpURL()
+	urls, err := file.httpURLs()
 	if err != nil {
 		return HTTPPort{}, err
 	}
-	if f.HTTPTLS != nil && *f.HTTPTLS != strings.HasPrefix(address, EncryptedHTTP) {
-		return HTTPPort{}, fmt.Errorf("--http-tls=%t contradicts %s=%s in %s. Change one of them", *f.HTTPTLS,
-			kafkaclient.HTTPURLProperty, address, file.Path)
+	for _, address := range urls {
+		if f.HTTPTLS != nil && *f.HTTPTLS != strings.HasPrefix(address, EncryptedHTTP) {
+			return HTTPPort{}, fmt.Errorf("--http-tls=%t contradicts %s=%s in %s. Change one of them", *f.HTTPTLS,
+				kafkaclient.HTTPURLProperty, address, file.Path)
+		}
 	}
-	p := HTTPPort{URL: address, IsOfFile: true}
+	if f.file.chosenURL == "" {
+		f.file.chosenURL = firstListening(urls)
+	}
+
+	// If no port is known to listen, the command's own request to the first one finds out why.
+	p := HTTPPort{URL: cmp.Or(f.file.chosenURL, urls[0]), IsOfFile: true}
 	where := kafkaclient.HTTPURLProperty + " in " + file.Path
 	p.hints = tlshint.Hints{Enable: "Use https:// for " + where, Disable: "Use http:// for " + where,
 		Trust: httpFlagHints.Trust}
 	return f.complete(p, file, local)
-}
-
-// httpURL returns the file's HTTP port. The URL's scheme says whether the file's password may travel in clear.
-func (file File) httpURL() (string, error) {
-	value := strings.TrimRight(file.Settings().Property(kafkaclient.HTTPURLProperty), "/")
-	if value == "" {
-		return "", fmt.Errorf("this command needs the broker's HTTP port, but %s doesn't name it. Add "+
-			"%s=https://HOST:9644 to the file, or http:// if the port has no TLS", file.Path, kafkaclient.HTTPURLProperty)
-	}
-	u, err := url.Parse(value) // neither the value nor this error is shown, because they may contain a password
-	hasScheme := strings.HasPrefix(value, PlainHTTP) || strings.HasPrefix(value, EncryptedHTTP)
-	if err != nil || !hasScheme || u.Hostname() == "" || strings.ContainsAny(value, "@?#,") {
-		return "", fmt.Errorf("invalid %s in %s: must be https://HOST:PORT or http://HOST:PORT",
-			kafkaclient.HTTPURLProperty, file.Path)
-	}
-	return value, nil
 }
 
 // portAt returns the port at HOST:PORT. Without a scheme, --http-tls decides about TLS, or else --tls-ca enables it.
@@ -115,8 +108,8 @@ func (f *Flags) portAt(address string, file File, local LocalBroker) (HTTPPort, 
 		return p, fmt.Errorf("%w %q: must be HOST:PORT", ErrInvalidAddress, address)
 	}
 	p.URL = scheme + Reachable(hostPort)
-	ofFile, _ := file.httpURL() // an invalid one matches no port
-	p.IsOfFile = p.URL == ofFile
+	ofFile, _ := file.httpURLs() // an invalid list matches no port
+	p.IsOfFile = slices.Contains(ofFile, p.URL)
 	p.mustProtectPassword = p.mustProtectPassword && !p.IsOfFile
 	return f.complete(p, file, local)
 }

@@ -165,7 +165,7 @@ func (f *Flags) localRegistry(ctx context.Context, file File, kafka *kgo.Client)
 			return nil, err
 		}
 		if !slices.ContainsFunc(brokers, isThisMachine) {
-			_, missing := file.httpURL()
+			_, missing := file.httpURLs()
 			return nil, missing
 		}
 	}
