@@ -1,20 +1,17 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"github.com/kbroker/kbroker/internal/auth/sasl"
+	"github.com/kbroker/kbroker/internal/base/tlshint"
 	"github.com/kbroker/kbroker/internal/cli/connection"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/httpapi"
@@ -42,9 +39,10 @@ type access struct {
 	// file says where the client properties come from, for errors.
 	file string
 	// protocol is the security.protocol of the client properties, or nil without them.
-	protocol    *config.Protocol
-	credentials *sasl.Password // nil without SASL
-	tls         func(host string) *tls.Config
+	protocol *config.Protocol
+	// logins has the settings for each SASL mechanism. It is empty without SASL.
+	logins []kafkaclient.Settings
+	tls    func(host string) *tls.Config
 }
 
 // newAccess builds the settings for the Kafka listeners that an HTTP port reports. They come from commandConfig, if
@@ -83,10 +81,12 @@ func newAccess(t target, port connection.HTTPPort, commandConfig string) (access
 		return a, fmt.Errorf("the password in %s goes only to the brokers behind its %s. Set that property to %s, or "+
 			"pass the file as --command-config", t.file.Path, kafkaclient.HTTPURLProperty, port.URL)
 	default:
-		a.credentials = ofFlags
 		a.encryptsOwnListener = flags.CAFile != "" || protocolOfFile.TLS()
+		if ofFlags != nil {
+			a.logins, err = kafkaclient.Settings{Credentials: ofFlags}.Logins()
+		}
 	}
-	return a, nil
+	return a, err
 }
 
 // isDefault reports whether a kbroker flag is at its default value.
@@ -109,13 +109,14 @@ func (a *access) use(s kafkaclient.Settings, caFile string) error {
 		if err != nil {
 			return err
 		}
-		a.tls = func(host string) *tls.Config { return kafkaclient.TLSForHost(cfg, host) }
+		a.tls = func(string) *tls.Config { return cfg }
 	}
 	if !protocol.SASL() {
 		return nil
 	}
-	login, err := s.Password()
-	a.credentials = &login
+	s.Cache = new(kafkaclient.CredentialCache) // one token serves all brokers
+	logins, err := s.Logins()
+	a.logins = logins
 	return err
 }
 
@@ -177,7 +178,7 @@ func (a access) endpoints(status httpapi.ClusterStatus) ([]endpoint, error) {
 	case a.protocol != nil:
 		return nil, fmt.Errorf("the cluster has no listener with %s as its security protocol. Set security.protocol=%s in %s",
 			a.protocol, all[0].protocol, a.file)
-	case a.credentials != nil:
+	case len(a.logins) > 0:
 		return nil, errors.New("no listener of the cluster uses SASL authentication. Omit --user")
 	}
 	return nil, errors.New("every listener of the cluster requires authentication. Pass --user or --command-config")
@@ -189,7 +190,7 @@ func (a access) canUse(protocol config.Protocol) bool {
 	if a.protocol != nil {
 		return protocol == *a.protocol
 	}
-	return protocol.SASL() == (a.credentials != nil)
+	return protocol.SASL() == (len(a.logins) > 0)
 }
 
 // protocolOf returns the security protocol of a listener. If the command's configuration defines the listener, the
@@ -214,126 +215,78 @@ type permanentError struct{ error }
 
 func (r permanentError) Unwrap() error { return r.error }
 
-// dialer returns a function that tries the endpoints in order, and returns the first connection that it can open and
-// authenticate.
-func (a access) dialer(endpoints []endpoint) func(context.Context, int32) (net.Conn, error) {
-	return func(ctx context.Context, _ int32) (_ net.Conn, err error) {
-		for _, e := range endpoints {
-			mechanisms := []string{""}
-			if e.protocol.SASL() {
-				mechanisms = a.credentials.Mechanisms
+// dial tries the endpoints in order, and returns the first connection that it can open and authenticate.
+func (a access) dial(ctx context.Context, endpoints []endpoint) (_ net.Conn, err error) {
+	for _, e := range endpoints {
+		for _, s := range a.settingsFor(e) {
+			conn, failure := connect(ctx, s, e.address)
+			if failure == nil {
+				return conn, nil
 			}
-			for _, m := range mechanisms {
-				conn, connectErr := a.connect(ctx, e, m)
-				if connectErr == nil {
-					return conn, nil
-				}
-				if _, rejected := errors.AsType[permanentError](err); !rejected {
-					err = connectErr
-				}
+			if _, isPermanent := errors.AsType[permanentError](err); !isPermanent {
+				err = failure
+			}
+			if _, isRejected := errors.AsType[*kafkaclient.LoginError](failure); !isRejected {
+				break // another mechanism wouldn't help
 			}
 		}
-		return nil, err
 	}
+	return nil, err
 }
 
-// connect connects to an endpoint. mechanism is the SASL mechanism, or empty for none.
-func (a access) connect(ctx context.Context, e endpoint, mechanism string) (net.Conn, error) {
-	conn, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, "tcp", e.address)
-	if err != nil {
-		return nil, err
+// settingsFor returns the settings to try at an endpoint, in order.
+func (a access) settingsFor(e endpoint) []kafkaclient.Settings {
+	all := []kafkaclient.Settings{{}}
+	if e.protocol.SASL() {
+		all = slices.Clone(a.logins)
 	}
-	err = conn.SetDeadline(time.Now().Add(handshakeTimeout))
-	if err == nil && e.protocol.TLS() {
-		host, _, _ := net.SplitHostPort(e.address)
-		session := tls.Client(conn, a.tls(host))
-		if err = session.HandshakeContext(ctx); err != nil {
-			err = a.handshakeError(e.address, err)
-		}
-		conn = session
-	}
-	if err == nil && mechanism != "" {
-		if err = a.authenticate(conn, mechanism); err != nil {
-			err = a.authenticationError(ctx, e, err)
+	for i := range all {
+		all[i].Hints, all[i].DialTimeout = a.hints(), dialTimeout
+		if e.protocol.TLS() {
+			all[i].TLS = a.tls
 		}
 	}
-	if err == nil {
-		err = conn.SetDeadline(time.Time{})
-	}
-	if err != nil {
-		conn.Close()
-		return nil, err
-	}
-	return conn, nil
+	return all
 }
 
-// handshakeError explains a failed TLS handshake.
-func (a access) handshakeError(address string, cause error) error {
+func (a access) hints() tlshint.Hints {
 	hints := connection.KafkaFlagHints
 	if a.protocol != nil {
+		hints.Enable = kafkaclient.PropertyHints.Enable + " in " + a.file
 		hints.Disable = kafkaclient.PropertyHints.Disable + " in " + a.file
 	}
 	hints.Trust = "To trust the broker's CA, pass --tls-ca, set ssl.truststore.location in " + a.file + ", or set the " +
 		"environment variable SSL_CERT_FILE"
-	err := cmp.Or(hints.Handshake(address, cause), fmt.Errorf("TLS handshake with %s failed: %w", address, cause))
-	// Other failures are retried, because a broker that shuts down closes the connection too.
-	if _, untrusted := errors.AsType[*tls.CertificateVerificationError](cause); untrusted {
-		return permanentError{err}
-	}
-	return err
+	return hints
 }
 
-// authenticationError explains an authentication that has failed because the listener requires TLS.
-func (a access) authenticationError(ctx context.Context, e endpoint, cause error) error {
-	_, isRejected := errors.AsType[permanentError](cause)
-	if isRejected || e.protocol.TLS() || !kafkaclient.ServesTLS(ctx, e.address) {
-		return cause
+// connect connects to a listener. Its error is a permanentError, unless the network has failed.
+func connect(ctx context.Context, s kafkaclient.Settings, address string) (net.Conn, error) {
+	attempt, cancel := context.WithTimeout(ctx, dialTimeout+handshakeTimeout)
+	defer cancel()
+	conn, err := kafkaclient.Dial(attempt, s, address, reassignClientID, maxResponseBytes)
+	if err == nil {
+		return conn.Detach(), nil
 	}
-	hints := connection.KafkaFlagHints
-	if a.protocol != nil {
-		hints.Enable = kafkaclient.PropertyHints.Enable + " in " + a.file
-	}
-	return permanentError{hints.Required(e.address, cause)}
-}
 
-// authenticate performs SASL authentication.
-func (a access) authenticate(conn net.Conn, mechanism string) error {
-	p := *a.credentials
-	handshake := kmsg.NewPtrSASLHandshakeRequest()
-	handshake.Version, handshake.Mechanism = 1, mechanism
-	response, err := exchange(conn, reassignClientID, handshake)
-	if err != nil {
-		return err
+	if rejection, ok := errors.AsType[*kafkaclient.LoginError](err); ok {
+		login := "the login"
+		if s.Credentials != nil {
+			login = "the credentials of user " + s.Credentials.User
+		}
+		return nil, permanentError{fmt.Errorf("%s rejected %s: %s (%w)", address, login, rejection.Reason, err)}
 	}
-	if h := response.(*kmsg.SASLHandshakeResponse); h.ErrorCode != 0 {
-		return permanentError{fmt.Errorf("the broker at %s doesn't support the SASL mechanism %s. Set sasl.mechanism in "+
-			"%s to one of: %s", conn.RemoteAddr(), mechanism, a.file, strings.Join(h.SupportedMechanisms, ", "))}
+	failed, isNetworkError := errors.AsType[*net.OpError](err)
+	if isNetworkError && failed.Op == "dial" {
+		return nil, err
 	}
-	next := p.Begin(mechanism)
-	var challenge []byte
-	for {
-		token, err := next(challenge)
-		if err != nil {
-			return permanentError{fmt.Errorf("cannot authenticate with %s as user %s: %w", conn.RemoteAddr(), p.User, err)}
-		}
-		if len(token) == 0 {
-			return nil
-		}
-		request := kmsg.NewPtrSASLAuthenticateRequest()
-		// Use version 1, because version 2 has a flexible response header, which exchange can't read.
-		request.Version, request.SASLAuthBytes = 1, token
-		response, err := exchange(conn, reassignClientID, request)
-		if err != nil {
-			return err
-		}
-		r := response.(*kmsg.SASLAuthenticateResponse)
-		if r.ErrorCode != 0 {
-			reason := kerr.ErrorForCode(r.ErrorCode).Error()
-			if r.ErrorMessage != nil {
-				reason = *r.ErrorMessage
-			}
-			return permanentError{fmt.Errorf("%s rejected the credentials of user %s: %s", conn.RemoteAddr(), p.User, reason)}
-		}
-		challenge = r.SASLAuthBytes
+	if s.TLS == nil && kafkaclient.ServesTLS(ctx, address) {
+		return nil, permanentError{s.Hints.Required(address, err)}
 	}
+	// A broker that shuts down closes the connection.
+	isClosed := errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
+	if isNetworkError || isClosed || attempt.Err() != nil {
+		return nil, fmt.Errorf("cannot connect to the broker at %s: %w", address, err)
+	}
+	return nil, permanentError{err}
 }

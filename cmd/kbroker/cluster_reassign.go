@@ -190,7 +190,7 @@ func (p program) reassign(cmd *cobra.Command, args []string, f *reassignFlags, l
 		if err != nil {
 			return nil, err
 		}
-		return in.dialer(endpoints)(ctx, broker)
+		return in.dial(ctx, endpoints)
 	}
 	client := interbroker.New(interbroker.Config{Dial: dial, ClientID: reassignClientID, Timeout: reassign.RequestTimeout})
 	defer client.Close()

@@ -1,6 +1,7 @@
 package kafkaclient
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -8,6 +9,7 @@ import (
 	"io"
 	"net"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kbin"
@@ -18,6 +20,17 @@ import (
 
 // ErrUnsupportedAPI reports that a broker does not advertise the API of a request. Nothing was sent.
 var ErrUnsupportedAPI = errors.New("the broker does not support the request")
+
+// LoginError reports that a broker has rejected a SASL mechanism or the credentials.
+type LoginError struct {
+	// Code is the *kerr.Error of the response.
+	Code error
+	// Reason has the details of the response.
+	Reason string
+}
+
+func (e *LoginError) Error() string { return e.Code.Error() }
+func (e *LoginError) Unwrap() error { return e.Code }
 
 // Conn is a connection to one broker. Unlike a kgo.Client it reads every response into the same buffer, which makes
 // copying records much cheaper; a response's bytes are valid only until the next one is read.
@@ -66,6 +79,9 @@ func Dial(ctx context.Context, s Settings, address, clientID string, maxBytes in
 // Close closes the connection, which interrupts Send and Receive.
 func (c *Conn) Close() { _ = c.nc.Close() }
 
+// Detach returns the authenticated connection, for another client to continue on it. c must not be used afterward.
+func (c *Conn) Detach() net.Conn { return c.nc }
+
 // Expiring reports whether the broker will soon end the SASL session (KIP-368), so that a new connection is needed.
 func (c *Conn) Expiring() bool { return !c.renewAt.IsZero() && time.Now().After(c.renewAt) }
 
@@ -94,7 +110,8 @@ func (c *Conn) authenticate(ctx context.Context, m franzsasl.Mechanism, address 
 		return err
 	}
 	if err := kerr.ErrorForCode(handshake.ErrorCode); err != nil {
-		return err
+		return &LoginError{Code: err, Reason: fmt.Sprintf("the broker doesn't support the SASL mechanism %s. Set "+
+			"sasl.mechanism to one of: %s", m.Name(), strings.Join(handshake.SupportedMechanisms, ", "))}
 	}
 	session, token, err := m.Authenticate(ctx, address)
 	for done := false; err == nil && !done; {
@@ -103,7 +120,7 @@ func (c *Conn) authenticate(ctx context.Context, m franzsasl.Mechanism, address 
 			return err
 		}
 		if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
-			return err
+			return &LoginError{Code: err, Reason: *cmp.Or(resp.ErrorMessage, new(err.Error()))}
 		}
 		if lifetime := time.Duration(resp.SessionLifetimeMillis) * time.Millisecond; lifetime > 0 {
 			c.renewAt = time.Now().Add(lifetime - lifetime/4)

@@ -31,7 +31,7 @@ const (
 	// broker is still starting. Kafka's tools have the same timeout.
 	DefaultConnectTimeout = time.Minute
 	dialBackoff           = 100 * time.Millisecond
-	dialTimeout           = 10 * time.Second
+	defaultDialTimeout    = 10 * time.Second
 	// noticeDelay is how long a tool waits before it prints that it is waiting for a broker.
 	noticeDelay = 2 * time.Second
 	clientID    = "kbroker-tools"
@@ -57,6 +57,8 @@ type Settings struct {
 	Cache *CredentialCache
 	// ConnectTimeout is how long to wait for the first response; 0 for DefaultConnectTimeout.
 	ConnectTimeout time.Duration
+	// DialTimeout limits each attempt to open a TCP connection; 0 for defaultDialTimeout.
+	DialTimeout time.Duration
 	// HandshakeTimeout extends the wait for the first response if a broker has accepted the connection. It has no effect
 	// unless it is longer than ConnectTimeout.
 	HandshakeTimeout time.Duration
@@ -93,7 +95,8 @@ func Addresses(list string) (addresses []string, err error) {
 
 // dialerAndMechanisms returns the dialer and the SASL mechanisms.
 func (s Settings) dialerAndMechanisms() (d *dialer, mechanisms []franzsasl.Mechanism, err error) {
-	d = &dialer{bootstrap: s.Brokers, tls: s.TLS, hints: cmp.Or(s.Hints, PropertyHints)}
+	d = &dialer{bootstrap: s.Brokers, tls: s.TLS, hints: cmp.Or(s.Hints, PropertyHints),
+		timeout: cmp.Or(s.DialTimeout, defaultDialTimeout)}
 	protocol := strings.ToUpper(s.Property("security.protocol"))
 	switch protocol {
 	case "", "PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL":
@@ -182,6 +185,7 @@ type dialer struct {
 	bootstrap []string
 	tls       func(host string) *tls.Config // nil for plaintext
 	hints     tlshint.Hints
+	timeout   time.Duration
 	// reached is the bootstrap address that was last connected to. While the cluster has a single broker (dialer.single),
 	// this address is used for all connections.
 	reached atomic.Pointer[string]
@@ -193,7 +197,7 @@ func (d *dialer) dial(ctx context.Context, network, address string) (net.Conn, e
 	if reached := d.reached.Load(); d.single.Load() && !isBootstrap && reached != nil {
 		address = *reached
 	}
-	conn, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, network, address)
+	conn, err := (&net.Dialer{Timeout: d.timeout}).DialContext(ctx, network, address)
 	if err != nil {
 		return nil, err
 	}

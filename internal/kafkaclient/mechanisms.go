@@ -60,11 +60,34 @@ func (s Settings) Password() (p sasl.Password, err error) {
 	return p, nil
 }
 
-// mechanisms returns the SASL mechanisms to try, in order.
-func (s Settings) mechanisms() ([]franzsasl.Mechanism, error) {
+// Logins returns a copy of the settings for each SASL mechanism that they allow, or an error if they describe no login.
+// A broker may offer both SCRAM mechanisms, and have the user's password for only one.
+func (s Settings) Logins() ([]Settings, error) {
+	if !s.usesPassword() {
+		_, err := s.mechanisms()
+		return []Settings{s}, err
+	}
+	password, err := s.Password()
+	if err != nil {
+		return nil, err
+	}
+	var logins []Settings
+	for _, mechanism := range password.Mechanisms {
+		s.Credentials = &sasl.Password{User: password.User, Password: password.Password, Mechanisms: []string{mechanism}}
+		logins = append(logins, s)
+	}
+	return logins, nil
+}
+
+func (s Settings) usesPassword() bool {
 	name := strings.ToUpper(s.Property("sasl.mechanism"))
 	passwordless := name == "OAUTHBEARER" || name == "AWS_MSK_IAM"
-	if s.Credentials != nil || !passwordless {
+	return s.Credentials != nil || !passwordless
+}
+
+// mechanisms returns the SASL mechanisms to try, in order.
+func (s Settings) mechanisms() ([]franzsasl.Mechanism, error) {
+	if s.usesPassword() {
 		return s.passwordMechanisms()
 	}
 
@@ -78,7 +101,8 @@ func (s Settings) mechanisms() ([]franzsasl.Mechanism, error) {
 	}
 
 	// An MSK listener that accepts IAM tokens by OAUTHBEARER also accepts AWS_MSK_IAM.
-	if name == "AWS_MSK_IAM" || strings.HasPrefix(s.Property("sasl.login.callback.handler.class"), iamPackage) {
+	isIAM := strings.EqualFold(s.Property("sasl.mechanism"), "AWS_MSK_IAM")
+	if isIAM || strings.HasPrefix(s.Property("sasl.login.callback.handler.class"), iamPackage) {
 		if err := checkIAMOptions(options); err != nil {
 			return nil, err
 		}

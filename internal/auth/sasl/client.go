@@ -1,15 +1,10 @@
 package sasl
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
-
-	franzsasl "github.com/twmb/franz-go/pkg/sasl"
-	franzplain "github.com/twmb/franz-go/pkg/sasl/plain"
-	franzscram "github.com/twmb/franz-go/pkg/sasl/scram"
 )
 
 // Password holds a client's credentials for PLAIN or SCRAM.
@@ -47,28 +42,4 @@ func ClientPassword(e JAAS, mechanism string) (Password, error) {
 		return p, errors.New("delegation tokens aren't supported by this client; use a user name and password")
 	}
 	return p, nil
-}
-
-// Begin starts an authentication. Each call of next takes the server's response to the previous token (nil on the first
-// call), and returns the next token. The authentication is complete when next returns no token.
-func (p Password) Begin(mechanism string) (next func(response []byte) (token []byte, err error)) {
-	var client franzsasl.Mechanism
-	credentials := franzscram.Auth{User: p.User, Pass: p.Password}
-	switch mechanism {
-	case ScramSHA256:
-		client = credentials.AsSha256Mechanism()
-	case ScramSHA512:
-		client = credentials.AsSha512Mechanism()
-	default:
-		client = franzplain.Auth{User: p.User, Pass: p.Password}.AsMechanism()
-	}
-	var session franzsasl.Session
-	return func(response []byte) (token []byte, err error) {
-		if session == nil {
-			session, token, err = client.Authenticate(context.Background(), "")
-		} else {
-			_, token, err = session.Challenge(response)
-		}
-		return token, err
-	}
 }

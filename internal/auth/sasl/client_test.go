@@ -1,18 +1,47 @@
 package sasl
 
 import (
+	"context"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	franzsasl "github.com/twmb/franz-go/pkg/sasl"
+	franzplain "github.com/twmb/franz-go/pkg/sasl/plain"
+	franzscram "github.com/twmb/franz-go/pkg/sasl/scram"
+
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
+
+// begin starts an authentication with the client library that kafkaclient uses. Each call of next takes the server's
+// response to the previous token (nil on the first call), and returns the next token, or none at the end.
+func begin(p Password, mechanism string) (next func(response []byte) (token []byte, err error)) {
+	var client franzsasl.Mechanism
+	credentials := franzscram.Auth{User: p.User, Pass: p.Password}
+	switch mechanism {
+	case ScramSHA256:
+		client = credentials.AsSha256Mechanism()
+	case ScramSHA512:
+		client = credentials.AsSha512Mechanism()
+	default:
+		client = franzplain.Auth{User: p.User, Pass: p.Password}.AsMechanism()
+	}
+	var session franzsasl.Session
+	return func(response []byte) (token []byte, err error) {
+		if session == nil {
+			session, token, err = client.Authenticate(context.Background(), "")
+		} else {
+			_, token, err = session.Challenge(response)
+		}
+		return token, err
+	}
+}
 
 // logIn runs the token exchange between a client and a server.
 func logIn(t *testing.T, p Password, m Mechanism) (*Login, error) {
 	t.Helper()
-	next, server := p.Begin(m.Name()), m.Begin()
+	next, server := begin(p, m.Name()), m.Begin()
 	var answer []byte
 	var login *Login
 	for {
@@ -50,7 +79,7 @@ func TestPassword_SCRAM_rejects_an_invalid_server_signature(t *testing.T) {
 		{"r=NONCE,s=c2FsdA==,i=2000000000"}, {"e=unknown-user"}, {"r=NONCE,s=c2FsdA==,i=4096", "v=AAAA"},
 		{"r=NONCE,s=c2FsdA==,i=4096", "e=invalid-proof"}, {"r=NONCE,s=c2FsdA==,i=4096", ""},
 	} {
-		next := Password{User: "alice", Password: "secret"}.Begin(ScramSHA256)
+		next := begin(Password{User: "alice", Password: "secret"}, ScramSHA256)
 		first, err := next(nil)
 		testkit.Check(t, err)
 		_, nonce, _ := strings.Cut(string(first), ",r=")
