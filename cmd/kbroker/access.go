@@ -42,7 +42,9 @@ type access struct {
 	protocol *config.Protocol
 	// logins has the settings for each SASL mechanism. It is empty without SASL.
 	logins []kafkaclient.Settings
-	tls    func(host string) *tls.Config
+	// isLoginOptional is set if the user is the service's first one, who may exist only for HTTP.
+	isLoginOptional bool
+	tls             func(host string) *tls.Config
 }
 
 // newAccess builds the settings for the Kafka listeners that an HTTP port reports. They come from commandConfig, if
@@ -82,6 +84,7 @@ func newAccess(t target, port connection.HTTPPort, commandConfig string) (access
 			"pass the file as --command-config", t.file.Path, kafkaclient.HTTPURLProperty, port.URL)
 	default:
 		a.encryptsOwnListener = flags.CAFile != "" || protocolOfFile.TLS()
+		a.isLoginOptional = t.hasServiceUser
 		if ofFlags != nil {
 			a.logins, err = kafkaclient.Settings{Credentials: ofFlags}.Logins()
 		}
@@ -166,11 +169,16 @@ func (a access) endpoints(status httpapi.ClusterStatus) ([]endpoint, error) {
 		return all, nil
 	}
 
-	var usable []endpoint
+	var usable, others []endpoint
 	for _, e := range all {
 		if a.canUse(e.protocol) {
 			usable = append(usable, e)
+		} else {
+			others = append(others, e)
 		}
+	}
+	if a.isLoginOptional {
+		usable = append(usable, others...)
 	}
 	switch {
 	case len(usable) > 0:

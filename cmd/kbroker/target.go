@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"net/url"
@@ -29,6 +28,8 @@ type target struct {
 	// isService is set for the systemd service. If its files are unusable, serviceErr says why, and cfg has the defaults.
 	isService  bool
 	serviceErr error
+	// hasServiceUser is set if the command was given no user, and logs in as the first one of the service.
+	hasServiceUser bool
 }
 
 // addClientFlags adds the connection flags that no broker has.
@@ -91,7 +92,10 @@ func (t *target) useService(cmd *cobra.Command) {
 		return
 	}
 	t.cfg = cfg
-	t.flags.User = cmp.Or(t.flags.User, firstUser(cfg))
+	if t.flags.User == "" {
+		t.flags.User = firstUser(cfg)
+		t.hasServiceUser = t.flags.User != ""
+	}
 }
 
 // firstUser returns the first user of a broker's settings as NAME:PASSWORD, or "".

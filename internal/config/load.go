@@ -203,7 +203,8 @@ func (o ownSetting) lenientValues(values []string) []string {
 
 // IsOnOrOff reports whether a value is one of the words that turn a setting on or off.
 func IsOnOrOff(value string) bool {
-	return slices.Contains([]string{"true", "false", "on", "off"}, strings.ToLower(normalizeBool(value)))
+	word := normalizeBool(value)
+	return strings.EqualFold(word, "true") || strings.EqualFold(word, "false")
 }
 
 // valuesOf returns the values that viper has for a setting.
