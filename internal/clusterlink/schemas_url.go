@@ -24,7 +24,7 @@ const registryURLProperty = "schema.registry.url"
 // newRegistryClient returns a client for the registry that is configured in properties, and a function that closes the
 // client.
 func newRegistryClient(properties map[string]string) (*sr.Client, func(), error) {
-	o, err := kafkaclient.RegistryOptions(properties)
+	o, err := kafkaclient.Settings{Properties: properties}.RegistryOptions()
 	if err != nil {
 		return nil, nil, err
 	}
@@ -42,7 +42,8 @@ func newRegistryClient(properties map[string]string) (*sr.Client, func(), error)
 		urls = append(urls, strings.TrimSuffix(u.String(), "/"))
 	}
 	transport := httpproxy.NewTransport(&http.Transport{TLSClientConfig: o.TLS})
-	options := []sr.ClientOpt{sr.URLs(urls...), sr.HTTPClient(&http.Client{Transport: transport, Timeout: requestTimeout})}
+	hinting := loginHinter{base: transport, hint: o.LoginHint}
+	options := []sr.ClientOpt{sr.URLs(urls...), sr.HTTPClient(&http.Client{Transport: hinting, Timeout: requestTimeout})}
 	if o.User != "" {
 		options = append(options, sr.BasicAuth(o.User, o.Password))
 	} else if o.Token != "" {
@@ -50,6 +51,21 @@ func newRegistryClient(properties map[string]string) (*sr.Client, func(), error)
 	}
 	client, err := sr.NewClient(options...)
 	return client, transport.CloseIdleConnections, err
+}
+
+// loginHinter is an http.RoundTripper that turns status 401 into an error with a hint, if it has one.
+type loginHinter struct {
+	base http.RoundTripper
+	hint string
+}
+
+func (h loginHinter) RoundTrip(request *http.Request) (*http.Response, error) {
+	response, err := h.base.RoundTrip(request)
+	if err != nil || response.StatusCode != http.StatusUnauthorized || h.hint == "" {
+		return response, err
+	}
+	response.Body.Close()
+	return nil, fmt.Errorf("%s. %s", response.Status, h.hint)
 }
 
 // importFromURL imports the schema versions that were added to or deleted from the source's registry since the last

@@ -237,7 +237,7 @@ func (b *builder) checkOpenBackups(c *Config) error {
 func (c *Config) HTTPHasScheme() bool { return c.own[ownHTTP].hadScheme }
 
 // CheckPasswordOverHTTP returns an error if a password would leave this machine in clear. It is for commands that were
-// given --tls, and for an address whose URL doesn't say http://.
+// asked for TLS, and for an address whose URL doesn't say http://.
 func CheckPasswordOverHTTP(address string) error {
 	host, _, err := net.SplitHostPort(address)
 	if err != nil {
@@ -246,6 +246,6 @@ func CheckPasswordOverHTTP(address string) error {
 	if IsThisMachine(host) {
 		return nil
 	}
-	return fmt.Errorf("--%s is set, but the password would be sent to %s without encryption. To allow that, give the "+
-		"address as http://%[2]s", ownTLS, address)
+	return fmt.Errorf("the command uses TLS, but the password would be sent to %s without encryption. To allow that, "+
+		"give the address as http://%[1]s", address)
 }

@@ -104,7 +104,7 @@ func (s Settings) dialerAndMechanisms() (d *dialer, mechanisms []franzsasl.Mecha
 		return nil, nil, fmt.Errorf("security.protocol is %q; it must be PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL",
 			protocol)
 	}
-	if strings.HasSuffix(protocol, "SSL") && d.tls == nil {
+	if s.EnablesTLS() && d.tls == nil {
 		cfg, err := s.TLSOfProperties()
 		if err != nil {
 			return nil, nil, err
@@ -115,6 +115,11 @@ func (s Settings) dialerAndMechanisms() (d *dialer, mechanisms []franzsasl.Mecha
 		mechanisms, err = s.mechanisms()
 	}
 	return d, mechanisms, err
+}
+
+// EnablesTLS reports whether the security.protocol of the properties is SSL or SASL_SSL.
+func (s Settings) EnablesTLS() bool {
+	return strings.HasSuffix(strings.ToUpper(s.Property("security.protocol")), "SSL")
 }
 
 // TLSOfProperties returns the TLS configuration of the ssl.* properties.

@@ -109,8 +109,7 @@ func (c *ClientConfig) translateLibrdkafka() error {
 }
 
 func addRenamedProperties(s Settings) (err error) {
-	usesTLS := strings.HasSuffix(strings.ToUpper(s.Property("security.protocol")), "SSL") ||
-		strings.Contains(s.Property(HTTPURLProperty), "https://")
+	usesTLS := s.EnablesTLS() || strings.Contains(s.Property(HTTPURLProperty), "https://")
 	needsStore := map[string]bool{"": true,
 		tlskeys.TruststoreType: usesTLS && s.Property(tlskeys.TruststoreLocation) == "",
 		tlskeys.KeystoreType:   usesTLS && s.Property(tlskeys.KeystoreLocation) == ""}

@@ -7,7 +7,8 @@
 //   - Those of the saved connection go only to the addresses in its file.
 //   - A file's password goes to no HTTP port but the file's own, that of brokers on this machine, or another machine's
 //     that KBROKER_HTTP or KBROKER_REGISTRY names.
-//   - A command that was asked for TLS sends no password to another machine in clear, unless a URL says http://.
+//   - It goes to a registry's URL only if the file says SASL_INHERIT.
+//   - If a flag or the file asks for TLS, no password goes to another machine in clear, unless a URL says http://.
 package connection
 
 import (
@@ -113,9 +114,10 @@ func (file File) Settings() kafkaclient.Settings {
 	return kafkaclient.Settings{Properties: file.Properties, SkipVerification: file.SkipVerification}
 }
 
-func (file File) enablesTLS() bool {
-	return strings.Contains(strings.ToUpper(file.Properties["security.protocol"]), "SSL")
-}
+func (file File) enablesTLS() bool { return file.Settings().EnablesTLS() }
+
+// asksForTLS reports whether a flag or the file enables TLS.
+func (f *Flags) asksForTLS(file File) bool { return f.TLS || f.CAFile != "" || file.enablesTLS() }
 
 // Kafka returns the settings for the Kafka listeners.
 func (f *Flags) Kafka() (s kafkaclient.Settings, err error) {

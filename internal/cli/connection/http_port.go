@@ -100,7 +100,7 @@ func (f *Flags) portAt(address string, file File, local LocalBroker) (HTTPPort, 
 	case f.HTTPTLS != nil && *f.HTTPTLS, f.HTTPTLS == nil && f.CAFile != "":
 		scheme = EncryptedHTTP
 	default:
-		p.mustProtectPassword = f.TLS || f.CAFile != "" || file.enablesTLS()
+		p.mustProtectPassword = f.asksForTLS(file)
 	}
 
 	hostPort := strings.TrimSuffix(strings.TrimPrefix(address, scheme), "/")

@@ -67,15 +67,24 @@ func (f *Flags) Registry(ctx context.Context, kafka *kgo.Client) (*client.Client
 }
 
 // registryOptions returns the file's settings for a registry, with the flags for TLS.
-func (f *Flags) registryOptions(file File) (client.Options, error) {
-	o, err := kafkaclient.RegistryOptions(file.Properties)
-	if err != nil {
+func (f *Flags) registryOptions(file File) (o client.Options, err error) {
+	s := file.Settings()
+	if s.InheritsLogin() {
+		if s.Credentials, err = f.Credentials(); err != nil {
+			return o, err
+		}
+	}
+	if o, err = s.RegistryOptions(); err != nil {
 		return o, fmt.Errorf("%s: %w", file.Path, err)
 	}
-	if o.User != "" {
+	switch {
+	case o.LoginHint != "":
+		o.LoginHint += " (in " + file.Path + ")"
+	case o.User != "":
 		o.LoginHint = "Check basic.auth.user.info in " + file.Path
 	}
-	if f.TLS || f.CAFile != "" {
+
+	if f.asksForTLS(file) {
 		o.CheckImpliedHTTP = config.CheckPasswordOverHTTP
 	}
 	if f.CAFile != "" {
@@ -100,8 +109,8 @@ func (f *Flags) registryAt(url string, file File, kafka *kgo.Client) (*client.Cl
 	if err != nil {
 		return nil, err
 	}
-	// Any registry must not see the password for the brokers. Without brokers, it can only be meant for the registry.
-	if kafka == nil {
+	// Any registry must not see the password for the brokers. Without brokers, a flag's user can only be meant for it.
+	if kafka == nil && f.hasUser() {
 		if err := f.addLogin(&o, file); err != nil {
 			return nil, err
 		}

@@ -53,7 +53,8 @@ type call struct {
 	name           string // the tool's name
 	machine        machine.Machine
 	ctx            context.Context
-	connectTimeout time.Duration // how long to wait for a broker; 0 for the default
+	connectTimeout time.Duration     // how long to wait for a broker; 0 for the default
+	clientProps    map[string]string // those of client
 	client         *kgo.Client
 	admin          *kadm.Client // wraps client
 }
@@ -254,6 +255,7 @@ func (c *call) connect(props map[string]string, opts ...kgo.Opt) (err error) {
 		return err
 	}
 
+	c.clientProps = props
 	s := kafkaclient.Settings{Properties: props, ConnectTimeout: c.connectTimeout, Waiting: func(err error) {
 		fmt.Fprintf(c.Err, "waiting for %s: %v\n", text.Printable(servers), err)
 	}}

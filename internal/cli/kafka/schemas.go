@@ -14,6 +14,7 @@ import (
 
 	clientconn "github.com/kbroker/kbroker/internal/cli/connection"
 	"github.com/kbroker/kbroker/internal/cli/machine"
+	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/kafkaclient"
 	"github.com/kbroker/kbroker/internal/registry/client"
 	"github.com/kbroker/kbroker/internal/registry/schema"
@@ -50,7 +51,7 @@ func (c *call) registry(props map[string]string) (*client.Client, error) {
 			return nil, machine.ErrTLS
 		}
 	}
-	o, err := kafkaclient.RegistryOptions(props)
+	o, err := c.registryOptions(props)
 	if err != nil {
 		return nil, err
 	}
@@ -64,6 +65,29 @@ func (c *call) registry(props map[string]string) (*client.Client, error) {
 		return nil, err
 	}
 	return client.New(url, o)
+}
+
+// registryOptions reads the registry's settings from the properties of a formatter or reader. The login that these may
+// inherit is their own sasl.jaas.config, or else that of the Kafka client, or else that of the JAAS file.
+func (c *call) registryOptions(props map[string]string) (client.Options, error) {
+	ofClient := kafkaclient.Settings{Properties: c.clientProps}
+	s := kafkaclient.Settings{Properties: props}
+	jaas := cmp.Or(s.Property(jaasConfig), ofClient.Property(jaasConfig))
+	if java := config.JavaOptionsOfTools(c.machine.Getenv); jaas == "" && java.JAASPath != "" {
+		entry, err := clientLogin(c.machine, java, strings.ToUpper(ofClient.Property("sasl.mechanism")))
+		if err == nil {
+			jaas = formatJAAS(entry)
+		} else if s.InheritsLogin() {
+			return client.Options{}, fmt.Errorf("%s: %w", java.JAASPlace, err)
+		}
+	}
+	s.Properties = kafkaclient.Merge(props, map[string]string{jaasConfig: jaas})
+
+	o, err := s.RegistryOptions()
+	if ofClient.EnablesTLS() {
+		o.CheckImpliedHTTP = config.CheckPasswordOverHTTP
+	}
+	return o, err
 }
 
 // schemaFormatter returns a formatter that prints keys and values as JSON, using the schemas that their IDs refer to.
