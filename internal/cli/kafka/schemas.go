@@ -84,7 +84,7 @@ func (c *call) registryOptions(props map[string]string) (client.Options, error) 
 	s.Properties = kafkaclient.Merge(props, map[string]string{jaasConfig: jaas})
 
 	o, err := s.RegistryOptions()
-	if ofClient.EnablesTLS() {
+	if s.InheritsLogin() && ofClient.EnablesTLS() {
 		o.CheckImpliedHTTP = config.CheckPasswordOverHTTP
 	}
 	return o, err
