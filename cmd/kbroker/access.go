@@ -42,7 +42,7 @@ type access struct {
 	protocol *config.Protocol
 	// logins has the settings for each SASL mechanism. It is empty without SASL.
 	logins []kafkaclient.Settings
-	// isLoginOptional is set if the user is the service's first one, who may exist only for HTTP.
+	// isLoginOptional is set if the user is the service's first one. The listeners without SASL are then tried last.
 	isLoginOptional bool
 	tls             func(host string) *tls.Config
 }

@@ -7,6 +7,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	franzscram "github.com/twmb/franz-go/pkg/sasl/scram"
+
 	"github.com/kbroker/kbroker/internal/auth/tlskeys"
 	"github.com/kbroker/kbroker/internal/cli/connection"
 	"github.com/kbroker/kbroker/internal/config"
@@ -57,6 +61,61 @@ func TestClusterSpread_authenticates(t *testing.T) {
 				t.Errorf("got exit code %d and %q, want %d and %q, without the password", r.code, said, c.code, c.says)
 			}
 		})
+	}
+}
+
+func TestClusterSpread_authenticates_with_OAuth(t *testing.T) {
+	const module = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required"
+	b := kbrokertest.Start(t, kbrokertest.Flag("listen", "SASL_PLAINTEXT://127.0.0.1:0"),
+		kbrokertest.Set("sasl.enabled.mechanisms", "OAUTHBEARER"),
+		kbrokertest.Set("listener.name.sasl_plaintext.oauthbearer.sasl.jaas.config", module+";"))
+	spread := func(lines string) result {
+		file := testkit.TempFile(t, "admin.properties", "security.protocol=SASL_PLAINTEXT\n"+lines)
+		return execute(t, nil, "cluster", "spread", serveListener(t, "SASL_PLAINTEXT://"+b.Addr()), "--command-config="+file)
+	}
+
+	r := spread("sasl.mechanism=OAUTHBEARER\nsasl.jaas.config=" + module + ` unsecuredLoginStringClaim_sub="admin";`)
+	wantResult(t, r, 0, "need no change")
+	wantResult(t, spread("sasl.mechanism=OAUTHBEARER"), 2, "needs a token source")
+	r = spread(`sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required username="a" ` +
+		`password="b";`)
+	wantResult(t, r, 1, "Set sasl.mechanism to one of: OAUTHBEARER")
+}
+
+func TestClusterSpread_tries_both_SCRAM_mechanisms(t *testing.T) {
+	b := kbrokertest.Start(t, kbrokertest.Flag("user", "admin:xyzzy"),
+		kbrokertest.Set("connection.failed.authentication.delay.ms", "0"))
+	admin := testkit.ClientOf(t, b.Addr(), kgo.SASL(franzscram.Auth{User: "admin", Pass: "xyzzy"}.AsSha256Mechanism()))
+	testkit.Must(kadm.NewClient(admin).AlterUserSCRAMs(t.Context(), nil,
+		[]kadm.UpsertSCRAM{{User: "bob", Mechanism: kadm.ScramSha512, Iterations: 4096, Password: "of-bob"}}))
+
+	r := execute(t, nil, "cluster", "spread", serveListener(t, "SASL_PLAINTEXT://"+b.Addr()), "--user=bob:of-bob")
+	wantResult(t, r, 0, "need no change")
+}
+
+func TestClusterSpread_needs_no_SASL_listener_for_the_user_of_the_service(t *testing.T) {
+	at := serveListener(t, "PLAINTEXT://"+kbrokertest.Start(t).Addr())
+	installService(t, "listeners=PLAINTEXT://localhost:1,SASL_PLAINTEXT://localhost:2\n",
+		"KBROKER_USER=admin:xyzzy\nKBROKER_HTTP="+strings.TrimPrefix(at, "--http="))
+	testkit.Must(serviceConfig()) // otherwise the commands would use the default port
+
+	wantResult(t, execute(t, nil, "cluster", "spread", "--topic=orders"), 0, "need no change")
+	wantResult(t, execute(t, nil, "cluster", "spread", "--user=admin:xyzzy"), 1, "Omit --user")
+}
+
+// serveListener serves the status of an empty cluster with one listener, and returns the flag for its address.
+func serveListener(t *testing.T, endpoint string) string {
+	status := wellCluster()
+	status.Nodes = []httpapi.NodeStatus{status.Nodes[0]}
+	status.Nodes[0].Endpoints = []string{endpoint}
+	status.Partitions.Total = 0
+	return serveCluster(t, http.StatusOK, status)
+}
+
+func wantResult(t *testing.T, r result, code int, says string) {
+	t.Helper()
+	if said := r.out + r.errOut; r.code != code || !strings.Contains(said, says) {
+		t.Errorf("got exit code %d and %q, want %d and %q", r.code, said, code, says)
 	}
 }
 

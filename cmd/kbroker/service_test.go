@@ -8,10 +8,12 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/httpapi"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 )
 
@@ -78,5 +80,26 @@ func TestConfig_queries_the_service_as_its_first_user(t *testing.T) {
 	r := execute(t, nil, "config")
 	if wantLines(t, r.out, "node-id 9 flag --node-id"); !strings.Contains(r.errOut, "the broker running at") {
 		t.Errorf("kbroker config: got %+v, want a note that it shows the running broker", r)
+	}
+}
+
+func TestOperationsCommands_log_in_at_the_service_as_its_first_user_or_the_given_one(t *testing.T) {
+	var user atomic.Value
+	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		name, _, _ := r.BasicAuth()
+		user.Store(name)
+		w.WriteHeader(http.StatusUnauthorized)
+	}))
+	defer service.Close()
+	installService(t, "", "KBROKER_USER=alice:secret\nKBROKER_HTTP="+service.Listener.Addr().String())
+	testkit.Must(serviceConfig()) // otherwise the commands would use the default port
+
+	for _, command := range []string{"config --running", "tier check", "follow promote link --topic orders"} {
+		for flag, want := range map[string]string{"": "alice", "--user=bob:b": "bob",
+			"--user-file=" + testkit.TempFile(t, "users", "carol:c"): "carol"} {
+			user.Store("no request")
+			execute(t, nil, strings.Fields(command+" "+flag)...)
+			expect.Equal(t, "the user of "+command+" "+flag, user.Load().(string), want)
+		}
 	}
 }

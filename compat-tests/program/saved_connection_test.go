@@ -159,8 +159,9 @@ func TestClientConfig_sends_its_secrets_only_to_its_own_addresses(t *testing.T) 
 
 	checkCommands(t, []commandCase{
 		{"KBROKER_HTTP=" + stranger + " schema --client-config " + ofRemoteCluster, false, addURL},
-		{"KBROKER_HTTP=" + stranger + " " + saved() + "consume orders", true, "4711"},
-		{"KBROKER_HTTP=" + stranger + " " + saved(withoutURL) + "consume orders", true, addURL},
+		{"KBROKER_HTTP=" + stranger + " " + saved() + "consume orders", false, "Unset one of them"},
+		{"KBROKER_HTTP=" + stranger + " consume orders --client-config " + b.file(), true, "4711"},
+		{saved(withoutURL) + "consume orders", true, addURL},
 		{"KBROKER_HTTP=" + stranger + " follow status --client-config " + b.file(withoutURL), false, addURL},
 		{saved("basic.auth.user.info=a:b") + "consume orders --registry-url " + stranger, true, "requires credentials"},
 		{saved() + "schema --registry-url " + stranger, false, "requires credentials"},

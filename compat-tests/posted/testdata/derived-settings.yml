@@ -13,4 +13,6 @@ services:
       test: >-
         kbroker healthcheck && rpk cluster health && ! KBROKER_HTTP=127.0.0.1:1 kbroker healthcheck &&
         kbroker config | grep -E '^num.partitions +7 ' && kbroker config | grep -E '^log.retention.hours +5 ' &&
-        kbroker config | grep -E '^data-dir +/tmp/overridden '
+        kbroker config | grep -E '^data-dir +/tmp/overridden ' &&
+        echo bootstrap.servers=localhost:9092 >/tmp/saved.properties && export KBROKER_CLIENT_CONFIG=/tmp/saved.properties &&
+        kbroker topic && kbroker config describe broker && kbroker healthcheck
