@@ -82,7 +82,7 @@ func (l *lab) try(host, line string) ([]byte, error) {
 	return cmd.CombinedOutput()
 }
 
-var assignment = regexp.MustCompile(`^(export )?\w+=\S+$|^\w+="[^"]*"$`)
+var assignment = regexp.MustCompile(`^(export )?\w+=\S+$|^\w+=".*"$`)
 
 // succeeds runs a command that must succeed, and print the lines that are shown.
 func (l *lab) succeeds(host, line, shown string) {
