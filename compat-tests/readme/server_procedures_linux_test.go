@@ -107,6 +107,19 @@ func TestServer_runs_the_procedures_for_a_cluster(t *testing.T) {
 	l.succeeds(server, "kbroker consume orders", "a")
 }
 
+func TestServer_accepts_the_commands_for_access_to_backups(t *testing.T) {
+	l := newServer(t)
+	_, text, _ := strings.Cut(testkit.ReadFile(t, "../../docs/running/backup.md"), "## Access\n")
+	text, _, _ = strings.Cut(text, "\n#")
+	text = strings.ReplaceAll(text, "admin:PASSWORD", `"$(cat /etc/kbroker/users)"`)
+	l.succeeds(server, "cp /etc/kbroker/users backup-user.txt && cp /var/lib/kbroker/tls-authority.pem .", "")
+
+	for _, command := range regexp.MustCompile(`(?m)^    kbroker .*`).FindAllString(text, -1) {
+		l.succeeds(server, command, "")
+	}
+	l.succeeds(server, "kbroker acl | grep backup && kbroker backup verify /var/lib/kbroker-backup", "")
+}
+
 func TestServer_names_why_a_command_has_not_used_its_files(t *testing.T) {
 	l := newServer(t)
 	// A new user namespace takes away the right to read every file.
