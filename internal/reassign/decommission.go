@@ -88,9 +88,24 @@ func (r *run) decommission(ctx context.Context, leaving []int32) error {
 		}
 	}
 	for _, id := range leaving {
-		r.printf("Broker %d is decommissioned. Stop its service and delete its data.\n", id)
+		r.printf("Broker %d is decommissioned. %s\n", id, st.cleanUpAdvice(id, leaving))
 	}
 	return nil
+}
+
+// cleanUpAdvice says what to do with the machine of a decommissioned broker. st is from before it was unregistered.
+func (st *state) cleanUpAdvice(id int32, leaving []int32) string {
+	address, isKnown := st.addresses[id]
+	if !isKnown { // an earlier run has unregistered it
+		return "If it still runs, stop it. Leave its machine alone if another broker runs there."
+	}
+	for _, b := range st.brokers {
+		stays := !slices.Contains(leaving, b.ID)
+		if stays && st.addresses[b.ID] == address {
+			return fmt.Sprintf("Broker %d has its address %s, so leave that machine and its data as they are.", b.ID, address)
+		}
+	}
+	return "Stop its service and delete its data."
 }
 
 // remove evacuates the brokers and unregisters them.

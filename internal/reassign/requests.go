@@ -5,7 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
+	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -33,6 +35,8 @@ func kafkaError(code int16, message *string) error {
 type state struct {
 	brokers []balance.Broker // sorted by ID
 	fenced  []int32
+	// addresses has the brokers' addresses on the listener that the command uses.
+	addresses map[int32]string
 	// partitions is sorted. A partition that is being reassigned is listed with its target replicas.
 	partitions []balance.Partition
 	details    map[partitionID]partitionDetail
@@ -83,7 +87,9 @@ func (r *run) describeBrokers(ctx context.Context, st *state) error {
 	if err != nil {
 		return err
 	}
+	st.addresses = map[int32]string{}
 	for _, b := range resp.Brokers {
+		st.addresses[b.NodeID] = net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port)))
 		broker := balance.Broker{ID: b.NodeID, Unavailable: b.IsFenced}
 		if b.Rack != nil {
 			broker.Rack = *b.Rack

@@ -219,7 +219,7 @@ func (m statusBuilder) problems(s *httpapi.ClusterStatus) (all []httpapi.Problem
 	for _, n := range s.Nodes {
 		switch n.State {
 		case httpapi.NodeFenced:
-			add(httpapi.ProblemFenced, "broker %d is fenced", n.ID)
+			all = append(all, fencedProblem(n, s.Nodes))
 		case httpapi.NodeMissing:
 			add(httpapi.ProblemMissing, "%s %d is missing", kindOf(n), n.ID)
 		case httpapi.NodeFull:
@@ -230,7 +230,7 @@ func (m statusBuilder) problems(s *httpapi.ClusterStatus) (all []httpapi.Problem
 		add(httpapi.ProblemStalledDisk, "a disk of node %d is stalled", id)
 	}
 	for _, r := range slices.Concat(s.Quorum.Voters, s.Quorum.Observers) {
-		if r.SilentMillis != nil && *r.SilentMillis > maxUnresponsive.Milliseconds() {
+		if r.SilentMillis != nil && *r.SilentMillis > maxUnresponsive.Milliseconds() && !isReplaced(r.ID, s.Nodes) {
 			add(httpapi.ProblemUnresponsive, "node %d of the quorum has been unresponsive for %s", r.ID,
 				(time.Duration(*r.SilentMillis) * time.Millisecond).Round(time.Second))
 		}
