@@ -109,7 +109,10 @@ func (s *Shard) delete(out *coord.Output, ids []string, done func([]kmsg.DeleteG
 		}
 		results = append(results, a)
 	}
-	onAppended := func(*coord.Output) { s.reportDeletions(deleted) }
+	onAppended := func(*coord.Output) {
+		s.history.delete(deleted)
+		s.reportDeletions(deleted)
+	}
 	onDone := func(out *coord.Output, err error) {
 		if err != nil {
 			for i := range results {

@@ -51,7 +51,7 @@ func (s *Shard) prepareRebalance(out *coord.Output, g *group, cause modern.Cause
 
 	g.transition(preparingRebalance, out.Wall)
 	s.endRebalance(out, g, modern.RebalanceInterrupted)
-	g.rebalance = modern.StartRebalance(out, g.id, groups.Classic, cause)
+	g.rebalance = modern.StartRebalance(out, &s.host, g.id, groups.Classic, cause)
 	s.reportSubscription(g, modern.SubscriptionSeen)
 	s.log.Debug("preparing to rebalance group", "group", g.id, "generation", g.generation, "reason", cause.Reason,
 		"member", cause.Member, "client_reason", g.rebalance.ClientReason)

@@ -41,6 +41,7 @@ type Service struct {
 	departed    func(modern.Departure)
 	subscribed  func(string, modern.SubscriptionEvent, modern.Subscription)
 	share       ShareDeps
+	history     rebalanceHistory
 }
 
 // New creates a coordinator that has no shards yet. A zero Host uses the real clock and goroutines.
@@ -59,6 +60,8 @@ func NewHosted(host coord.Host, newID func() string, cfg Config, log *slog.Logge
 		shard.expected = topics.Expected
 		shard.host.Topics = topics
 		shard.host.Settings = topics.GroupSettings
+		shard.history = s.history.forNewShard()
+		shard.host.RebalanceStarted = shard.history.add
 		shard.host.Rebalanced = s.rebalanced
 		shard.host.Departed = s.departed
 		shard.host.Subscribed = s.subscribed

@@ -39,6 +39,7 @@ type Shard struct {
 	host        modern.Host
 	offsets     offsetStore
 	timers      coord.Timers
+	history     shardHistory
 	// cleanup is the timer that periodically removes expired offsets and empty groups.
 	cleanup *coord.Timer
 }
@@ -47,7 +48,7 @@ type Shard struct {
 // metadata that is at least as recent as the offset commits that the shard receives.
 func newShard(cfg Config, log *slog.Logger, newID func() string,
 	topic func(name string) (id [16]byte, ok bool)) *Shard {
-	s := &Shard{cfg: cfg, log: log, newID: newID, topic: topic}
+	s := &Shard{cfg: cfg, log: log, newID: newID, topic: topic, history: new(rebalanceHistory).forNewShard()}
 	s.host = modern.Host{Log: log, Timers: &s.timers, NewID: newID, MaxMembers: cfg.Limits.MembersPerGroup,
 		MaxBytes: cfg.Limits.GroupBytes}
 	s.expected = func(string) (e metadata.ExpectedTopic, ok bool) { return e, false }

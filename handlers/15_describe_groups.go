@@ -1,6 +1,7 @@
 package handlers
 
 import (
+	"github.com/kbroker/kbroker/internal/base/groups"
 	"github.com/kbroker/kbroker/wire"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -12,6 +13,7 @@ import (
 //	v6  an unknown group is an error with a message (KIP-1043)
 func (h *Handlers) describeGroups(r *wire.Request) {
 	req := r.Body.(*kmsg.DescribeGroupsRequest)
+	withActivity := groups.AsksForActivity(req)
 	allowed, rejected := h.describableGroups(r, req.Groups)
 	req.Groups = allowed
 	h.Groups.DescribeGroups(groupCaller(r), req, func(resp *kmsg.DescribeGroupsResponse) {
@@ -22,6 +24,9 @@ func (h *Handlers) describeGroups(r *wire.Request) {
 				g.AuthorizedOperations = h.groupOperations(r, g.Group)
 			}
 		}
+		if withActivity && len(allowed) == 1 {
+			h.addGroupActivity(r, allowed[0], resp)
+		}
 		for _, id := range rejected {
 			g := kmsg.NewDescribeGroupsResponseGroup()
 			g.Group, g.ErrorCode = id, kerr.GroupAuthorizationFailed.Code
@@ -29,4 +34,14 @@ func (h *Handlers) describeGroups(r *wire.Request) {
 		}
 		r.Reply(resp)
 	})
+}
+
+// addGroupActivity adds the tagged field that kbroker's commands and its console ask for.
+func (h *Handlers) addGroupActivity(r *wire.Request, group string, resp *kmsg.DescribeGroupsResponse) {
+	isVisible := func(topic string) bool {
+		return h.hasPermission(r, kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeTopic, topic)
+	}
+	if activity, ok := h.Groups.Activity(group, isVisible); ok {
+		activity.AddTo(resp)
+	}
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/groupcoord"
+	"github.com/kbroker/kbroker/internal/base/groups"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -162,6 +163,7 @@ type Groups interface {
 	OffsetFetch(c GroupCaller, r *kmsg.OffsetFetchRequest, done func(*kmsg.OffsetFetchResponse))
 	OffsetDelete(c GroupCaller, r *kmsg.OffsetDeleteRequest, done func(*kmsg.OffsetDeleteResponse))
 	DescribeGroups(c GroupCaller, r *kmsg.DescribeGroupsRequest, done func(*kmsg.DescribeGroupsResponse))
+	Activity(group string, isVisible func(topic string) bool) (a groups.Activity, ok bool)
 	ListGroups(c GroupCaller, r *kmsg.ListGroupsRequest, done func(*kmsg.ListGroupsResponse))
 	DeleteGroups(c GroupCaller, r *kmsg.DeleteGroupsRequest, done func(*kmsg.DeleteGroupsResponse))
 }

@@ -97,6 +97,8 @@ type Host struct {
 	NewID func() string
 	// Settings returns a group's config layers: its own configs (config.Group) and the broker's.
 	Settings func(group string) config.Layers
+	// RebalanceStarted, if set, is called with each rebalance that starts. The shard's lock is held.
+	RebalanceStarted func(group string, cause Cause, wallMillis int64)
 	// Rebalanced, if set, is called with each rebalance that has ended. No lock is held.
 	Rebalanced func(Rebalance)
 	// Departed, if set, is called with each member that has left or has been removed. No lock is held.

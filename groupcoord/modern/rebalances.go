@@ -55,8 +55,11 @@ type Rebalance struct {
 }
 
 // StartRebalance returns a rebalance that starts now.
-func StartRebalance(out *coord.Output, group, groupType string, cause Cause) *Rebalance {
+func StartRebalance(out *coord.Output, host *Host, group, groupType string, cause Cause) *Rebalance {
 	cause.ClientReason = logger.Untrusted(cause.ClientReason) // it doesn't count towards the group's memory limit
+	if host.RebalanceStarted != nil {
+		host.RebalanceStarted(group, cause, out.Wall)
+	}
 	return &Rebalance{Group: group, Type: groupType, Cause: cause, startedAt: out.Real}
 }
 
@@ -73,7 +76,7 @@ func (r Rebalance) End(out *coord.Output, host *Host, result RebalanceResult, ge
 func (r *BaseGroup[M]) Rebalancing(cause Cause) func(*coord.Output) {
 	return func(out *coord.Output) {
 		r.InterruptRebalance(out)
-		r.rebalance = StartRebalance(out, r.ID, r.hooks.Type, cause)
+		r.rebalance = StartRebalance(out, &r.Host, r.ID, r.hooks.Type, cause)
 		r.rebalanceEpoch = r.hooks.Epoch()
 		r.ReportSubscription(SubscriptionSeen)
 		r.endRebalanceIfComplete(out)
