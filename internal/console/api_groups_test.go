@@ -41,7 +41,7 @@ func TestGroupsAreListedWithTheirLag(t *testing.T) {
 		f.expect("GET groups", `{"still": 1, "problems": null, "rows": [
 			{"name": "audit", "type": "classic", "state": "Empty", "lag": 0, "topics": ["payments"], "coordinator": 1},
 			{"name": "billing", "memberCount": 0, "lag": 4, "topics": ["orders", "payments"], "topicCount": 2,
-				"stillMillis": null},
+				"stalledMillis": null},
 			{"name": "shipping", "state": "Stable", "assignor": "range", "memberCount": 1, "lag": 1}]}`)
 		for query, want := range map[string]string{"sort=lag": "billing shipping audit", "q=stalled": "shipping",
 			"sort=members": "shipping audit billing", "q=payments": "audit billing", "q=empty+orders": "billing"} {
@@ -56,7 +56,7 @@ func TestGroupsAreListedWithTheirLag(t *testing.T) {
 		}
 		// The stalled partition comes first.
 		f.expect("GET group?group=shipping", `{"members": [{"clientId": "app", "partitions": {"orders": [0, 1]}}],
-			"list": {"rows": [{"partition": 1, "owner": "app"}, {"partition": 0, "owner": "app", "stillMillis": null}]}}`)
+			"list": {"rows": [{"partition": 1, "owner": "app"}, {"partition": 0, "owner": "app", "stalledMillis": null}]}}`)
 
 		f.rejects(http.StatusConflict, "DELETE group?group=shipping")
 		f.expect("DELETE group?group=audit", `{}`)

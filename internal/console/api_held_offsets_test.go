@@ -57,7 +57,7 @@ func TestEviction_changes_nothing_while_a_transaction_holds_an_offset(t *testing
 		expect.Equal(f.t, "member", f.onlyMember(), member)
 		f.holdOffset("young", 1, 0)
 		f.expect("GET group?group=g", `{"list": {"rows": [{"committed": 0}, {}]}, "heldOffsets": {"partitions": 1,
-			"first": {"partition": 1}, "shard": {"topic": "__consumer_offsets"}, "transactions": [{"id": "exited"}]}}`)
+			"first": {"partition": 1}, "transactions": [{"id": "exited"}]}}`)
 
 		everything := f.handler
 		f.allowOnly("DESCRIBE GROUP g", "DESCRIBE TOPIC orders")

@@ -15,6 +15,7 @@ import (
 	"github.com/kbroker/kbroker/internal/base/unread"
 	"github.com/kbroker/kbroker/internal/cli/lookup"
 	"github.com/kbroker/kbroker/internal/control/faults"
+	"github.com/kbroker/kbroker/internal/lag"
 	"github.com/kbroker/kbroker/internal/localcluster"
 	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
@@ -42,11 +43,11 @@ func TestGroup_a_partition_waits_only_for_the_backlog_of_its_own_member(t *testi
 			testkit.Check(f.t, first.CommitRecords(f.t.Context(), &kgo.Record{Topic: "orders", Offset: offset}))
 		}
 		f.expect("GET group?group=g", `{"list": {"rows": [{"partition": 2, "waiting": null},
-			{"partition": 0, "waiting": null, "stillMillis": null}, {"partition": 1, "waiting": true, "stillMillis": null}]}}`)
+			{"partition": 0, "waiting": null, "stalledMillis": null}, {"partition": 1, "waiting": true, "stalledMillis": null}]}}`)
 
 		last := []*kgo.Record{{Topic: "orders", Offset: backlog - 1}, {Topic: "orders", Partition: 2}}
 		testkit.Check(f.t, first.CommitRecords(f.t.Context(), last...))
-		f.expect("GET groups", `{"still": 0, "rows": [{"lag": 1, "stillMillis": null}]}`)
+		f.expect("GET groups", `{"still": 0, "rows": [{"lag": 1, "stalledMillis": null}]}`)
 		time.Sleep(settleTime)
 		f.expect("GET groups", `{"still": 1}`)
 		f.expect("GET group?group=g", `{"list": {"rows": [{"partition": 1, "waiting": null}, {}, {}]}}`)
@@ -224,9 +225,9 @@ func (f *fixture) abort(records, bytesEach int) {
 
 // namedByCommand returns the IDs of the transactions that kbroker group describe names for a group at offset 0.
 func (f *fixture) namedByCommand(end int64) (ids []string) {
-	at := []lookup.Position{{Topic: "orders", End: end}}
+	at := []lag.Position{{ID: lag.ID{Topic: "orders"}, End: end, Lag: end}}
 	for _, b := range lookup.BlockingTransactions(f.t.Context(), f.client, at) {
-		ids = append(ids, b.ID)
+		ids = append(ids, b.BlockedBy.ID)
 	}
 	return ids
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/kbroker/kbroker/internal/base/groups"
 	"github.com/kbroker/kbroker/internal/base/offsetspec"
 	"github.com/kbroker/kbroker/internal/coord"
+	"github.com/kbroker/kbroker/internal/lag"
 )
 
 // groupsPerRequest is the maximum number of groups per request. Brokers reject a request that takes far more memory
@@ -29,47 +30,20 @@ const maxUnreadPartitions = 100_000
 
 // group is a group of any type, as its coordinator describes it.
 type group struct {
-	Name     string     `json:"name"`
-	Type     string     `json:"type"`
-	State    string     `json:"state"`
-	Assignor string     `json:"assignor,omitempty"`
-	Node     int32      `json:"coordinator"`
-	Members  []*member  `json:"-"`
-	Progress []progress `json:"-"` // sorted
+	Name     string         `json:"name"`
+	Type     string         `json:"type"`
+	State    string         `json:"state"`
+	Assignor string         `json:"assignor,omitempty"`
+	Node     int32          `json:"coordinator"`
+	Members  []*member      `json:"-"`
+	Progress []lag.Position `json:"-"` // sorted
+	// stalledMillis has the longest stall in each topic that has one.
+	stalledMillis map[string]int64
 	// model collects the responses, from which addLag derives the fields above.
 	model groups.Group
 }
 
 type member = groups.Member
-
-// progress is a group's position in a partition.
-type progress struct {
-	partitionID
-	// Committed is the committed offset, or -1 if there is none. Next is the offset at which the group resumes: the
-	// committed offset, or the log start offset if there is none.
-	Committed int64 `json:"committed"`
-	Next      int64 `json:"next"`
-	End       int64 `json:"end"`
-	Lag       int64 `json:"lag"`
-	// Owner is the client ID of a member that is assigned the partition.
-	Owner *string `json:"owner,omitempty"`
-	// StalledMillis is how long the group has been stalled in this partition: it has members and lag, but makes no
-	// progress. It is 0 for stalls shorter than stalledAfter.
-	StalledMillis int64 `json:"stillMillis,omitempty"`
-	// Waiting is set instead of StalledMillis while the owner reduces a backlog in another partition.
-	Waiting bool `json:"waiting,omitempty"`
-	// BlockedBy is an open transaction that may withhold the next record from read_committed consumers. It is set only in
-	// a stalled partition, or before the group's first commit.
-	BlockedBy *openTransaction `json:"blockedBy,omitempty"`
-	// CauseUnknown is set in a stalled partition if neither a record nor an open transaction has been found ahead.
-	CauseUnknown bool `json:"causeUnknown,omitempty"`
-	// advancing is set if the committed offset has risen within stalledAfter.
-	advancing bool
-	// oldestOpen is the partition's oldest open transaction, wherever it starts. Only the sampler sets it.
-	oldestOpen *openTransaction
-	// ownerID is the member ID of the owner, or "". Members may share a client ID.
-	ownerID string
-}
 
 // groupsOf lists the groups that a broker coordinates, without members and offsets.
 func (k *kafka) groupsOf(ctx context.Context, node int32) ([]*group, error) {
@@ -332,14 +306,14 @@ func (k *kafka) addLag(ctx context.Context, described []*group) {
 		remaining -= g.model.Complete(img.PartitionCount, remaining)
 		g.showModel()
 		for _, p := range g.Progress {
-			read[p.partitionID] = struct{}{}
+			read[partitionID(p.ID)] = struct{}{}
 		}
 	}
 	spans := k.spans(ctx, slices.Collect(maps.Keys(read)))
 	for _, g := range described {
 		for i := range g.Progress {
 			p := &g.Progress[i]
-			s, ok := spans[p.partitionID]
+			s, ok := spans[partitionID(p.ID)]
 			if !ok {
 				p.Next, p.End = p.Committed, unknown
 				continue
@@ -352,7 +326,7 @@ func (k *kafka) addLag(ctx context.Context, described []*group) {
 	}
 }
 
-// showModel derives the fields that the page shows from g.model.
+// showModel derives the fields that the page shows from g.model, and releases its memory.
 func (g *group) showModel() {
 	g.Assignor = g.model.Assignor
 	for i, m := range g.model.Members {
@@ -364,13 +338,29 @@ func (g *group) showModel() {
 	slices.SortFunc(g.Members, func(a, b *member) int {
 		return cmp.Or(cmp.Compare(a.ClientID, b.ClientID), cmp.Compare(a.ID, b.ID))
 	})
-	for _, p := range g.model.Partitions {
-		row := progress{partitionID: partitionID{Topic: p.Topic, Partition: p.Partition}, Committed: p.Committed,
-			Lag: p.ShareLag}
-		if p.Owner != nil {
-			row.Owner = &p.Owner.ClientID
-			row.ownerID = p.Owner.ID
+
+	g.Progress = make([]lag.Position, len(g.model.Partitions))
+	for i, p := range g.model.Partitions {
+		g.Progress[i] = lag.Position{ID: lag.ID{Topic: p.Topic, Partition: p.Partition}, Committed: p.Committed,
+			Lag: p.ShareLag, Owner: p.Owner}
+	}
+	g.model = groups.Group{}
+}
+
+func (g *group) asLagGroup() lag.Group {
+	return lag.Group{ID: g.Name, HasMembers: len(g.Members) > 0, Positions: g.Progress}
+}
+
+// noteRows takes the stalls and the visible lag from the rows of the group's partitions.
+func (g *group) noteRows(rows []lag.Row) {
+	for i, r := range rows {
+		g.Progress[i].Lag = r.Lag
+		if r.StalledMillis == 0 {
+			continue
 		}
-		g.Progress = append(g.Progress, row)
+		if g.stalledMillis == nil {
+			g.stalledMillis = map[string]int64{}
+		}
+		g.stalledMillis[r.Topic] = max(g.stalledMillis[r.Topic], r.StalledMillis)
 	}
 }

@@ -25,7 +25,7 @@ var connectionClosed = errorDescription{Name: "a closed connection",
 
 // failingCommits returns the distinct failures of the commits in some partitions, since each partition's last
 // successful commit. It returns none if the caller may not see the request log.
-func (c *call) failingCommits(g *group, in []progress) (failing []failingCommit, err error) {
+func (c *call) failingCommits(g *group, in []progressRow) (failing []failingCommit, err error) {
 	if len(in) == 0 || c.cfg.Journal == nil || !c.isAdmin() {
 		return nil, nil
 	}
@@ -37,7 +37,7 @@ func (c *call) failingCommits(g *group, in []progress) (failing []failingCommit,
 
 	uncommitted := make(map[partitionID]bool, len(in))
 	for _, p := range in {
-		uncommitted[p.partitionID] = true
+		uncommitted[partitionID(p.ID)] = true
 	}
 	examined := 0
 	for e := range entries {

@@ -2,26 +2,23 @@ package console
 
 import (
 	"context"
+	"fmt"
+	"slices"
 	"sync"
 	"time"
 
-	"github.com/kbroker/kbroker/internal/base/unread"
 	"github.com/kbroker/kbroker/internal/base/wake"
+	"github.com/kbroker/kbroker/internal/lag"
 )
 
 const (
 	// snapshotMaxAge is how long the console's lists reuse a groupSnapshot before they request a new one.
 	snapshotMaxAge = 1500 * time.Millisecond
-	// Lag is sampled every sampleInterval, until watchTimeout has passed since the page's last request. At most maxSamples
-	// samples are kept per group.
-	sampleInterval = 5 * time.Second
-	watchTimeout   = 5 * time.Minute
-	maxSamples     = 120
-	// A lag of up to maxMarkers offsets may consist only of transaction markers, in which case the group has nothing to
-	// read. To find out, the sampler fetches those offsets, in at most maxPeeks partitions per snapshot. Where a group
-	// with members hasn't moved for searchAfter, unread.MaxBytes is the limit instead.
-	maxMarkers = 8
-	maxPeeks   = 50
+	// Lag is sampled until watchTimeout has passed since the page's last request. A group's chart keeps maxSamples.
+	watchTimeout = 5 * time.Minute
+	maxSamples   = 120
+	// maxOpenedGroups is how many of the groups whose pages were shown last are sampled before all others.
+	maxOpenedGroups = 10
 )
 
 // groupSnapshot is the state of all groups at one moment, with the history from earlier snapshots. It is immutable.
@@ -31,25 +28,12 @@ type groupSnapshot struct {
 	readers   map[string][]*group // by topic
 	problems  []string
 	samples   map[string][]sample // by group, oldest first
-	stalls    map[groupPartition]stall
-	backlogs  map[groupPartition]backlog
-	commits   map[groupPartition]lastCommit
-}
-
-// lastCommit is a committed offset, and when it was last seen to rise.
-type lastCommit struct {
-	offset     int64
-	advancedAt time.Time
+	// partitions has the samples of single partitions.
+	partitions lag.Samples
 }
 
 // sample is a time in milliseconds and a group's lag at that time.
 type sample [2]int64
-
-// groupPartition identifies a partition that a group consumes.
-type groupPartition struct {
-	group string
-	partitionID
-}
 
 // groupSampler takes snapshots of all groups: on demand for lists, and periodically for the lag history.
 type groupSampler struct {
@@ -61,6 +45,7 @@ type groupSampler struct {
 	next     chan struct{} // closed when last is replaced
 	outdated time.Time     // snapshots started before this time don't reflect the console's last change
 	watched  time.Time
+	opened   []string // groups, the latest last
 }
 
 func newGroupSampler(k *kafka) *groupSampler {
@@ -77,20 +62,46 @@ func (s *groupSampler) run(ctx context.Context) {
 		case <-s.woken:
 		case <-again:
 		}
-		began := time.Now()
-		groups, problems := s.kafka.allGroups(ctx)
-		previous := s.latest()
-		s.kafka.addOpenTransactions(ctx, groups, previous)
-		snapshot := previous.next(began, groups, s.kafka.prober(ctx))
-		snapshot.problems = problems
+		snapshot := s.take(ctx)
 		s.mu.Lock()
 		close(s.next)
 		s.last, s.next, again = snapshot, make(chan struct{}), nil
 		if time.Since(s.watched) < watchTimeout {
-			again = time.After(sampleInterval)
+			again = time.After(lag.SampleInterval)
 		}
 		s.mu.Unlock()
 	}
+}
+
+func (s *groupSampler) take(ctx context.Context) *groupSnapshot {
+	began := time.Now()
+	groups, problems := s.kafka.allGroups(ctx)
+
+	s.mu.Lock()
+	previous := s.last
+	observed := make([]lag.Group, len(groups))
+	for i, g := range groups {
+		observed[i] = g.asLagGroup()
+		observed[i].Watched = slices.Contains(s.opened, g.Name)
+	}
+	s.mu.Unlock()
+
+	sampled := previous.partitions.Take(ctx, s.kafka.lagSource(), observed, began, statsTimeout)
+	if sampled.Omitted > 0 {
+		problems = append(problems, fmt.Sprintf("Stalls may be missing: the console samples at most %d partitions, and "+
+			"%d more have lag. Open a group to sample it first.", lag.MaxSampled, sampled.Omitted))
+	}
+	snapshot := previous.next(began, groups, sampled)
+	snapshot.problems = problems
+	return snapshot
+}
+
+// noteOpened records that a group's page is shown.
+func (s *groupSampler) noteOpened(name string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	others := slices.DeleteFunc(s.opened, func(other string) bool { return other == name })
+	s.opened = append(others[max(0, len(others)-maxOpenedGroups+1):], name)
 }
 
 func (s *groupSampler) latest() *groupSnapshot {
@@ -142,130 +153,33 @@ func (s *groupSampler) recent(ctx context.Context) *groupSnapshot {
 	}
 }
 
-// next computes the snapshot that follows s.
-func (s *groupSnapshot) next(now time.Time, groups []*group, probe prober) *groupSnapshot {
+// next computes the snapshot that follows s. sampled must include these groups.
+func (s *groupSnapshot) next(now time.Time, groups []*group, sampled *lag.Samples) *groupSnapshot {
 	// Too much time has passed since the previous snapshot to know what happened in between, so its history isn't used.
-	if now.Sub(s.startedAt) > watchTimeout {
+	if now.Sub(s.startedAt) > lag.MaxGap {
 		s = &groupSnapshot{}
 	}
 
 	snapshot := &groupSnapshot{startedAt: now, groups: groups, readers: map[string][]*group{},
-		samples: make(map[string][]sample, len(groups)), stalls: map[groupPartition]stall{},
-		backlogs: map[groupPartition]backlog{}, commits: make(map[groupPartition]lastCommit, len(s.commits))}
-	peeks := 0
+		samples: make(map[string][]sample, len(groups)), partitions: *sampled}
 	for _, g := range groups {
 		for i, p := range g.Progress {
 			if i == 0 || g.Progress[i-1].Topic != p.Topic {
 				snapshot.readers[p.Topic] = append(snapshot.readers[p.Topic], g)
 			}
-			snapshot.commits[groupPartition{g.Name, p.partitionID}] = s.lastCommit(g, p, now)
-			if p.Lag <= 0 {
-				continue
-			}
-
-			w, unmoved := s.stallAt(g, p)
-			unmoved = unmoved && p.End >= w.end // or else the log was truncated
-			if unmoved {
-				w = w.follow(p, now)
-			} else {
-				w = stall{next: p.Next, end: p.End, firstEnd: p.End, since: now, reachedAt: now,
-					search: unread.From(p.Next)}
-			}
-			// A consumer that has never committed may have started at the log end offset, so its lag may not be real. It counts
-			// as stalled only if new records arrive and it still doesn't commit.
-			lagUncertain := p.Committed == unknown && p.End == w.firstEnd
-			if len(g.Members) == 0 || lagUncertain {
-				w.since = now
-			}
-
-			mayFetch := len(g.Members) > 0 && now.Sub(w.reachedAt) >= searchAfter
-			needsPeek := !mayFetch && p.Lag <= maxMarkers && !w.searched
-			if needsPeek && peeks < maxPeeks {
-				mayFetch = true
-				peeks++
-			}
-			var fetch func(unread.Fetch) (unread.Fetched, error)
-			if mayFetch {
-				fetch = func(f unread.Fetch) (unread.Fetched, error) { return probe(p.partitionID, f) }
-			}
-			w.diagnose(p.oldestOpen, now, fetch)
-			snapshot.stalls[groupPartition{g.Name, p.partitionID}] = w
 		}
-		snapshot.followBacklogs(g, s.backlogs)
-		snapshot.markStalled(g, now)
+		if sampled.Has(g.Name) {
+			g.noteRows(sampled.Rows(g.asLagGroup(), now))
+		}
 
 		// Snapshots can share the array behind this slice, because only the sampler appends to it, and only for the latest
 		// snapshot.
 		samples := s.samples[g.Name]
-		lag := g.row(func(string) bool { return true }).Lag
-		if n := len(samples); lag != unknown && (n == 0 || now.UnixMilli()-samples[n-1][0] >= sampleInterval.Milliseconds()) {
-			samples = append(samples[max(0, n-maxSamples+1):], sample{now.UnixMilli(), lag})
+		n, total := len(samples), g.row(func(string) bool { return true }).Lag
+		if total != unknown && (n == 0 || now.UnixMilli()-samples[n-1][0] >= lag.SampleInterval.Milliseconds()) {
+			samples = append(samples[max(0, n-maxSamples+1):], sample{now.UnixMilli(), total})
 		}
 		snapshot.samples[g.Name] = samples
 	}
 	return snapshot
-}
-
-// followBacklogs observes the backlogs of a group's members, and notes the result in the stalls of their partitions.
-func (s *groupSnapshot) followBacklogs(g *group, previous map[groupPartition]backlog) {
-	changes := map[string]lagChange{} // by member ID
-	for _, p := range g.Progress {
-		if p.ownerID == "" || p.Lag == unknown {
-			continue
-		}
-		at := groupPartition{g.Name, p.partitionID}
-		p.Lag = s.visibleLag(g, p)
-		b, change := newBacklog(p, s.startedAt), lagNotReduced
-		if earlier, known := previous[at]; known {
-			b, change = earlier.observe(p, s.startedAt)
-		}
-		changes[p.ownerID] = max(changes[p.ownerID], change)
-		if p.Lag > 0 {
-			s.backlogs[at] = b
-		}
-	}
-
-	for _, p := range g.Progress {
-		at := groupPartition{g.Name, p.partitionID}
-		if w, known := s.stalls[at]; known {
-			w.noteOwner(changes[p.ownerID], s.startedAt)
-			s.stalls[at] = w
-		}
-	}
-}
-
-// lastCommit compares a partition's committed offset at a later time with the one in s.
-func (s *groupSnapshot) lastCommit(g *group, p progress, now time.Time) lastCommit {
-	c, known := s.commits[groupPartition{g.Name, p.partitionID}]
-	if known && p.Committed > c.offset {
-		c.advancedAt = now
-	}
-	c.offset = p.Committed
-	return c
-}
-
-// stallAt returns the stall of a partition, if the group is still at its offset.
-func (s *groupSnapshot) stallAt(g *group, p progress) (w stall, ok bool) {
-	w, known := s.stalls[groupPartition{g.Name, p.partitionID}]
-	return w, known && w.next == p.Next && p.Lag > 0
-}
-
-// visibleLag returns a partition's lag, or 0 if that consists only of transaction markers or aborted records.
-func (s *groupSnapshot) visibleLag(g *group, p progress) int64 {
-	if w, ok := s.stallAt(g, p); ok && w.cause == unread.NoRecords && w.end == p.End {
-		return 0
-	}
-	return p.Lag
-}
-
-// markStalled marks the stalled, waiting and advancing partitions of a group, and leaves only the visible lag.
-func (s *groupSnapshot) markStalled(g *group, now time.Time) {
-	for i := range g.Progress {
-		p := &g.Progress[i]
-		if w, ok := s.stallAt(g, *p); ok && w.cause != unread.NoRecords && len(g.Members) > 0 {
-			w.mark(p, now)
-		}
-		p.Lag = s.visibleLag(g, *p)
-		p.advancing = now.Sub(s.lastCommit(g, *p, now).advancedAt) < stalledAfter
-	}
 }

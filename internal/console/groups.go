@@ -2,12 +2,15 @@ package console
 
 import (
 	"cmp"
+	"context"
 	"maps"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kbroker/kbroker/internal/lag"
 )
 
 const (
@@ -24,7 +27,7 @@ type groupRow struct {
 	Topics        []string `json:"topics"`
 	TopicCount    int      `json:"topicCount"`
 	Lag           int64    `json:"lag"`
-	StalledMillis int64    `json:"stillMillis,omitempty"`
+	StalledMillis int64    `json:"stalledMillis,omitempty"`
 	Samples       []sample `json:"samples,omitempty"`
 	// NoCommit is set if the group has members and lag, but no committed offset in any partition.
 	NoCommit bool `json:"noCommit,omitempty"`
@@ -44,11 +47,11 @@ func (g *group) row(counts func(topic string) bool) groupRow {
 		}
 		row.allTopics = row.allTopics && counted
 		if counted {
-			row.Lag, row.StalledMillis = add(row.Lag, p.Lag), max(row.StalledMillis, p.StalledMillis)
+			row.Lag, row.StalledMillis = add(row.Lag, p.Lag), max(row.StalledMillis, g.stalledMillis[p.Topic])
 		}
 	}
 	row.TopicCount = len(row.Topics)
-	hasCommit := slices.ContainsFunc(g.Progress, func(p progress) bool { return p.Committed != unknown })
+	hasCommit := slices.ContainsFunc(g.Progress, func(p lag.Position) bool { return p.Committed != unknown })
 	row.NoCommit = len(g.Members) > 0 && row.Lag > 0 && !hasCommit
 	return row
 }
@@ -115,51 +118,92 @@ func (c *call) group(op kmsg.ACLOperation) (*group, error) {
 	return c.oneGroup(c.ctx, name)
 }
 
+// progressRow is a row of a group's partitions.
+type progressRow struct {
+	lag.Row
+	// ClientID is that of a member that is assigned the partition.
+	ClientID *string `json:"owner,omitempty"`
+}
+
 // showGroup returns a group's current state, with the partitions first in which it makes no progress.
 func (c *call) showGroup() (any, error) {
 	g, err := c.group(kmsg.ACLOperationDescribe)
 	if err != nil {
 		return nil, err
 	}
+	c.groups.noteOpened(g.Name)
+	listed := g.row(c.canDescribeTopic)
+	g.Progress = slices.DeleteFunc(g.Progress, func(p lag.Position) bool {
+		_, isVisible := slices.BinarySearch(listed.Topics, p.Topic)
+		return !isVisible
+	})
+
 	s := c.groups.latest()
-	s.markStalled(g, time.Now())
-	row := g.row(c.canDescribeTopic)
-	if row.allTopics {
+	account := c.accountOf(g, s)
+	g.noteRows(account.Rows)
+	row := g.row(func(string) bool { return true })
+	row.NoCommit = listed.NoCommit && row.Lag > 0
+	if listed.allTopics {
 		row.Samples = s.samples[g.Name]
 	}
 	members := append([]*member{}, g.Members[:min(len(g.Members), maxMembers)]...)
 	for _, m := range members {
 		maps.DeleteFunc(m.Partitions, func(topic string, _ []int32) bool { return !c.canDescribeTopic(topic) })
 	}
-	var stalled, others []progress
-	for _, p := range g.Progress {
-		switch _, seen := slices.BinarySearch(row.Topics, p.Topic); {
-		case !seen:
+
+	var stalled, blocked, others []progressRow
+	for _, r := range account.Rows {
+		p := progressRow{Row: r}
+		if r.Owner != nil {
+			p.ClientID = &r.Owner.ClientID
+		}
+		switch {
 		case p.StalledMillis > 0, row.NoCommit && p.Lag > 0:
 			stalled = append(stalled, p)
+		case p.BlockedBy != nil:
+			blocked = append(blocked, p)
 		default:
 			others = append(others, p)
 		}
 	}
-	visible := slices.Concat(stalled, others)
-	page := pageOf(c, visible)
-	c.addTransactionsBeforeFirstCommit(page.Rows[:max(0, min(len(page.Rows), len(stalled)-page.Skip))])
-	c.nameTransactions(page.Rows)
-	held, err := c.heldOffsets(g, visible)
-	if err != nil {
-		return nil, err
+	if len(account.Rows) > pageRows { // a hot partition must not be hidden on a later page
+		slices.SortStableFunc(others, func(a, b progressRow) int { return cmp.Compare(b.Lag, a.Lag) })
 	}
-	isAdvancing := slices.ContainsFunc(visible, func(p progress) bool { return p.advancing })
 	failing, err := c.failingCommits(g, stalled)
 	return struct {
 		groupRow
-		Members        []*member       `json:"members"`
-		List           list[progress]  `json:"list"`
-		FailingCommits []failingCommit `json:"failingCommits,omitempty"`
-		HeldOffsets    *heldOffsets    `json:"heldOffsets,omitempty"`
-		// Unattended is set if the group has lag, but no members and no offset that advances.
-		Unattended bool `json:"unattended,omitempty"`
-	}{row, members, page, failing, held, len(g.Members) == 0 && row.Lag > 0 && !isAdvancing}, err
+		lag.Account
+		Members        []*member         `json:"members"`
+		List           list[progressRow] `json:"list"`
+		FailingCommits []failingCommit   `json:"failingCommits,omitempty"`
+	}{row, account, members, pageOf(c, slices.Concat(stalled, blocked, others)), failing}, err
+}
+
+// accountOf returns a group's account, without what the caller may not see.
+func (c *call) accountOf(g *group, s *groupSnapshot) lag.Account {
+	ctx, cancel := context.WithTimeout(c.ctx, statsTimeout)
+	defer cancel()
+	a := lag.Look(ctx, c.lagSource(), g.asLagGroup(), &s.partitions, time.Now())
+
+	hideID := func(t *lag.Transaction) {
+		if t.ID != "" && !c.canDescribe(kmsg.ACLResourceTypeTransactionalId, t.ID) {
+			t.ID = ""
+		}
+	}
+	for i, r := range a.Rows {
+		if r.AgeMillis != nil && !c.caller.May(kmsg.ACLOperationRead, onTopic, r.Topic) {
+			a.Rows[i].AgeMillis = nil
+		}
+		if r.BlockedBy != nil {
+			hideID(r.BlockedBy)
+		}
+	}
+	if a.Held != nil {
+		for i := range a.Held.Transactions {
+			hideID(&a.Held.Transactions[i])
+		}
+	}
+	return a
 }
 
 func (c *call) deleteGroup() (any, error) {

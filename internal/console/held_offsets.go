@@ -1,7 +1,6 @@
 package console
 
 import (
-	"cmp"
 	"context"
 	"maps"
 	"net/http"
@@ -12,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kbroker/kbroker/internal/base/groups"
-	"github.com/kbroker/kbroker/internal/base/unread"
 	"github.com/kbroker/kbroker/internal/base/wake"
+	"github.com/kbroker/kbroker/internal/lag"
 )
 
 // A transaction holds the offsets that were sent in it until it ends. A consumer that is assigned such a partition
@@ -23,20 +22,7 @@ const (
 	// stableTimeout is how long an eviction waits for held offsets, and stableBackoff how often it checks them.
 	stableTimeout = 5 * time.Second
 	stableBackoff = 20 * time.Millisecond
-	// maxHolders is how many transactions a group's page lists.
-	maxHolders = 10
 )
-
-// heldOffsets says that a transaction holds some of a group's offsets.
-type heldOffsets struct {
-	// Partitions counts the partitions whose offsets are held, and First is one of them.
-	Partitions int         `json:"partitions"`
-	First      partitionID `json:"first"`
-	// Shard is the group's partition of __consumer_offsets, and Transactions are its oldest long transactions. Some may
-	// belong to other groups.
-	Shard        partitionID        `json:"shard"`
-	Transactions []*openTransaction `json:"transactions"`
-}
 
 // fetchOffsets returns a group's committed offsets in some partitions. With requireStable, it omits the held ones.
 func (k *kafka) fetchOffsets(ctx context.Context, g *group, ids []partitionID,
@@ -92,7 +78,7 @@ func (c *call) awaitStableOffsets(g *group) (*group, error) {
 	}
 
 	shard, _ := c.shardOf(g.Name)
-	holders := c.openTransactions(c.ctx, []partitionID{shard})[shard]
+	holders := c.openTransactions(c.ctx, shard)[lag.ID(shard)]
 	for deadline := time.Now().Add(stableTimeout); len(waiting) > 0; {
 		if time.Now().After(deadline) || !wake.Sleep(c.ctx, stableBackoff) {
 			return nil, statusErrorf(http.StatusConflict, "nothing was changed: an open transaction has held the group's "+
@@ -115,43 +101,9 @@ func (c *call) awaitStableOffsets(g *group) (*group, error) {
 }
 
 // haveEnded reports whether a partition's leader confirms that none of these transactions is still open.
-func (k *kafka) haveEnded(ctx context.Context, id partitionID, transactions []openTransaction) bool {
-	open, responded := k.openTransactions(ctx, []partitionID{id})[id]
-	return responded && !slices.ContainsFunc(transactions, func(t openTransaction) bool {
-		return slices.ContainsFunc(open, func(o openTransaction) bool { return o.Offset == t.Offset })
+func (k *kafka) haveEnded(ctx context.Context, id partitionID, transactions []lag.OpenTransaction) bool {
+	open, responded := k.openTransactions(ctx, id)[lag.ID(id)]
+	return responded && !slices.ContainsFunc(transactions, func(t lag.OpenTransaction) bool {
+		return slices.ContainsFunc(open, func(o lag.OpenTransaction) bool { return o.Offset == t.Offset })
 	})
-}
-
-// heldOffsets describes the transactions that hold a group's offsets in these partitions. It returns nil if there are
-// none, or only short ones, which a healthy application has, and also one that keeps retrying a record.
-func (c *call) heldOffsets(g *group, rows []progress) (*heldOffsets, error) {
-	var resting []partitionID
-	for _, p := range rows {
-		if !p.advancing {
-			resting = append(resting, p.partitionID)
-		}
-	}
-	held, err := c.held(c.ctx, g, resting)
-	if err != nil || len(held) == 0 {
-		return nil, err
-	}
-
-	shard, _ := c.shardOf(g.Name)
-	found := &heldOffsets{Partitions: len(held), First: held[0], Shard: shard, Transactions: []*openTransaction{}}
-	for _, open := range c.openTransactions(c.ctx, []partitionID{shard})[shard] {
-		found.Transactions = append(found.Transactions, &open)
-	}
-	c.describeTransactions(found.Transactions)
-	found.Transactions = slices.DeleteFunc(found.Transactions, func(t *openTransaction) bool {
-		return t.AgeMillis <= unread.LongTransaction.Milliseconds()
-	})
-	slices.SortStableFunc(found.Transactions, func(a, b *openTransaction) int {
-		return cmp.Compare(b.AgeMillis, a.AgeMillis)
-	})
-	found.Transactions = found.Transactions[:min(len(found.Transactions), maxHolders)]
-
-	if len(found.Transactions) == 0 {
-		return nil, nil
-	}
-	return found, nil
 }

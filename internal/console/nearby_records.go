@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kbroker/kbroker/internal/lag"
 )
 
 // A committed offset doesn't identify the record that a consumer fails on. An automatic commit may have passed that
@@ -69,7 +71,7 @@ type nearbyRecords struct {
 	Earlier bool `json:"earlier"`
 	Later   bool `json:"later"`
 	// Barrier is the first open transaction that the group hasn't passed. The group can't resume beyond its start.
-	Barrier *openTransaction `json:"barrier,omitempty"`
+	Barrier *lag.Transaction `json:"barrier,omitempty"`
 }
 
 // showNearbyRecords returns the records around a group's offset, which is the "next" parameter. If the "before" or
@@ -159,16 +161,6 @@ func (c *call) readablePartition() (id partitionID, has span, err error) {
 		return id, has, unreachable(id)
 	}
 	return id, has, nil
-}
-
-// barrier returns the first open transaction that a group at this offset hasn't passed, or nil. Moving the group into
-// it wouldn't help a read_committed consumer, and would lose the transaction's first records if it commits.
-func (c *call) barrier(id partitionID, next int64) (*openTransaction, error) {
-	open, ok := c.openTransactions(c.ctx, []partitionID{id})[id]
-	if !ok {
-		return nil, unreachable(id)
-	}
-	return firstFrom(open, next), nil
 }
 
 func withOddities(all []*recordRow) []nearbyRow {

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/kbroker/kbroker/internal/base/groups"
+	"github.com/kbroker/kbroker/internal/lag"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
@@ -27,6 +28,8 @@ type move struct {
 	Undecided int64 `json:"undecided,omitempty"`
 	// Lag is the group's lag after the change.
 	Lag int64 `json:"lag"`
+	// Barrier is an open transaction whose start the group skips.
+	Barrier *lag.Transaction `json:"barrier,omitempty"`
 }
 
 // plan is the preview of an offset reset.
@@ -45,7 +48,7 @@ func (g *group) plan(moves []move) plan {
 func (g *group) committed() map[partitionID]int64 {
 	offsets := make(map[partitionID]int64, len(g.Progress))
 	for _, p := range g.Progress {
-		offsets[p.partitionID] = p.Committed
+		offsets[partitionID(p.ID)] = p.Committed
 	}
 	return offsets
 }
@@ -90,6 +93,9 @@ func (c *call) planOffsets() (any, error) {
 		m.Skipped, m.Lag = m.To-s.clamp(m.From), s.asRange().Lag(m.To)
 		moves = append(moves, m)
 	}
+	if err := c.addCrossedBarriers(moves); err != nil {
+		return nil, err
+	}
 	return g.plan(moves), nil
 }
 
@@ -104,7 +110,7 @@ func (c *call) plannedPartitions(g *group) (ids []partitionID, err error) {
 	}
 	for _, p := range g.Progress {
 		if c.canDescribeTopic(p.Topic) {
-			ids = append(ids, p.partitionID)
+			ids = append(ids, partitionID(p.ID))
 		}
 	}
 	return ids, nil

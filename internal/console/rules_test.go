@@ -11,7 +11,6 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
-	"github.com/kbroker/kbroker/internal/base/unread"
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
@@ -110,36 +109,5 @@ func TestBrokerZeroIsALeaderAndMinusOneIsNone(t *testing.T) {
 	stats := partitionStats{spans: map[partitionID]span{ids[0]: {}}} // only the leader has responded
 	if row := c.summarize(k.Image().Topic("orders"), stats); row.Unhealthy != 1 {
 		t.Errorf("%d partitions are troubled, want 1", row.Unhealthy)
-	}
-}
-
-func TestGroupSnapshot_AtItsLimits(t *testing.T) {
-	start := time.Unix(1e9, 0)
-	lagging := func(partitions int, lag int64) []*group {
-		g := &group{Name: "g", Members: []*member{{}}}
-		for n := range int32(partitions) {
-			g.Progress = append(g.Progress, progress{partitionID: partitionID{"t", n}, End: lag, Lag: lag})
-		}
-		return []*group{g}
-	}
-	for _, c := range []struct {
-		partitions int
-		lag        int64
-		want       int
-	}{{1, 0, 0}, {1, maxMarkers, 1}, {1, maxMarkers + 1, 0}, {maxPeeks + 1, 1, maxPeeks}} {
-		peeks := 0
-		s := new(groupSnapshot).next(start, lagging(c.partitions, c.lag),
-			func(id partitionID, f unread.Fetch) (unread.Fetched, error) { peeks++; return findRecord(id, f) })
-		if peeks != c.want || len(s.readers["t"]) != 1 {
-			t.Errorf("%+v: %d partitions are inspected, and the topic has %d readers", c, peeks, len(s.readers["t"]))
-		}
-	}
-	first := new(groupSnapshot).next(start, lagging(1, 99), nil)
-	for after, stalled := range map[time.Duration]bool{stalledAfter - 1: false, stalledAfter: true, watchTimeout: true,
-		watchTimeout + 1: false} {
-		p := first.next(start.Add(after), lagging(1, 99), findRecord).groups[0].Progress[0]
-		if p.StalledMillis > 0 != stalled {
-			t.Errorf("after %v, the partition is %+v", after, p)
-		}
 	}
 }

@@ -1,6 +1,6 @@
 // Package unread decides what a consumer's unread offsets in a partition start with: a record, an open transaction, or
-// nothing but transaction markers and aborted records. The console and the commands both use it, so that they name the
-// same transaction. The package has no clock and does no I/O: callers fetch, and pass in what they have found.
+// nothing but transaction markers and aborted records. The package has no clock and does no I/O: callers fetch, and
+// pass in what they have found.
 package unread
 
 import "time"
@@ -48,6 +48,8 @@ type Fetched struct {
 	// offset after the fetched batches.
 	Next      int64
 	HasRecord bool
+	// TimestampMillis is the timestamp of that record. It is negative if the record has none.
+	TimestampMillis int64
 	// Bytes is the size of the fetched batches.
 	Bytes int
 }
@@ -64,6 +66,9 @@ type Search struct {
 
 // From starts a search at the offset that a consumer reads next.
 func From(offset int64) Search { return Search{reached: offset} }
+
+// Reached returns the offset before which the consumer has no record to read.
+func (s *Search) Reached() int64 { return s.reached }
 
 // Cause returns what the search has shown so far.
 func (s *Search) Cause(log Log) Cause {

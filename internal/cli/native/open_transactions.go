@@ -3,47 +3,24 @@ package native
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"sync"
 	"time"
 
-	"github.com/kbroker/kbroker/internal/base/text"
 	"github.com/kbroker/kbroker/internal/base/wake"
 	"github.com/kbroker/kbroker/internal/cli/lookup"
+	"github.com/kbroker/kbroker/internal/lag"
 )
 
 // announceTransactions prints a notice about the long transactions that block read_committed consumers at these
 // positions, and returns them.
-func (s *Session) announceTransactions(ctx context.Context, positions []lookup.Position) []lookup.BlockingTransaction {
-	blocking := lookup.BlockingTransactions(ctx, s.client, positions)
-	if len(blocking) == 0 {
-		return nil
+func (s *Session) announceTransactions(ctx context.Context, positions []lag.Position) []lag.Row {
+	lagging := slices.DeleteFunc(positions, func(p lag.Position) bool { return p.Lag <= 0 })
+	blocked := lookup.BlockingTransactions(ctx, s.client, lagging)
+	for _, line := range lag.BlockedSentences(blocked) {
+		s.notice("%s", line)
 	}
-
-	for _, b := range blocking[:min(len(blocking), maxListedPartitions)] {
-		name := ""
-		if b.ID != "" {
-			name = fmt.Sprintf(" It began %s ago, and its transactional ID is %q.", b.Age.Round(time.Second), b.ID)
-		}
-		s.notice("An open transaction blocks read_committed consumers at offset %d of %s-%d.%s", b.Offset, b.Topic,
-			b.Partition, name)
-	}
-	if more := len(blocking) - maxListedPartitions; more > 0 {
-		s.notice("The same holds for %s.", text.Counted(more, "more partition"))
-	}
-	s.notice("They continue when its producer commits or aborts it, or when it times out. Skipping records doesn't help.")
-	return blocking
-}
-
-// positions returns where the group is in the partitions in which it lags.
-func (g group) positions() (lagging []lookup.Position) {
-	for _, r := range g.Rows {
-		if r.Lag > 0 {
-			lagging = append(lagging, lookup.Position{Topic: r.Topic, Partition: r.Partition, Next: r.next, End: r.End})
-		}
-	}
-	return lagging
+	return blocked
 }
 
 // withheldInterval is how often consume --follow looks for transactions that block it.
@@ -76,7 +53,7 @@ func (r *consumeRun) announceWithheld(ctx context.Context) {
 	defer cancel()
 	ends, _ := r.admin.ListEndOffsets(ctx, r.topics...) // a partition with an error gets no notice
 
-	var positions []lookup.Position
+	var positions []lag.Position
 	r.mu.Lock()
 	for p, s := range r.spans {
 		end, err := lookup.ListedOffset(ends, p.topic, p.partition)
@@ -84,11 +61,12 @@ func (r *consumeRun) announceWithheld(ctx context.Context) {
 		isOwn := r.group == "" || r.assigned[p]
 		isNew := !announced || last != s.at
 		if err == nil && isOwn && isNew {
-			positions = append(positions, lookup.Position{Topic: p.topic, Partition: p.partition, Next: s.at, End: end})
+			positions = append(positions, lag.Position{ID: lag.ID{Topic: p.topic, Partition: p.partition}, Committed: s.at,
+				Next: s.at, End: end, Lag: end - s.at})
 		}
 	}
 	r.mu.Unlock()
-	slices.SortFunc(positions, func(a, b lookup.Position) int {
+	slices.SortFunc(positions, func(a, b lag.Position) int {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 	})
 

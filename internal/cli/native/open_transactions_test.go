@@ -31,9 +31,13 @@ func TestCommands_mention_a_long_transaction_on_standard_error(t *testing.T) {
 	const first = `^An open transaction blocks read_committed consumers at offset 1 of orders-0\. ` +
 		`It began \w+ ago, and its transactional ID is "shop\\x1b"\.\n`
 	const last = `They continue when .*\n$`
-	const all = first + `(An open .*\n){4}The same holds for 2 more partitions\.\n` + last
-	for line, want := range map[string]string{"group describe billing": all, "group describe billing --json": all,
-		consume: all, consume + " -g billing": all, consume + " -p 0 --from end": first + last} {
+	const listed = first + `(An open .*\n){4}The same holds for 2 more partitions\.\n`
+	const all = listed + last
+	const account = listed + `They continue when .*\nThe group has unread records and no members\..*\n` +
+		`(The next unread record .*\n){7}((Latest rebalances:|  ).*\n)*$`
+	for line, want := range map[string]string{"group describe billing": account,
+		"group describe billing --json": account,
+		consume:                         all, consume + " -g billing": all, consume + " -p 0 --from end": first + last} {
 		testkit.Eventually(t, time.Minute, func() error {
 			if got := s.notices(line); !regexp.MustCompile(want).MatchString(got) {
 				return fmt.Errorf("standard error of %s: got %q, want %s", line, got, want)

@@ -20,6 +20,7 @@ import (
 // offsetReset holds the flags of kbroker group reset-offsets.
 type offsetReset struct {
 	to             offsets.Position
+	only           []int32 // the selected partitions; empty for all
 	create, dryRun bool
 }
 
@@ -28,10 +29,11 @@ func (s *Session) resetOffsetsCommand() *cobra.Command {
 	var reset offsetReset
 	cmd := &cobra.Command{Use: "reset-offsets GROUP TOPIC...", Aliases: []string{"move"}, Args: cobra.MinimumNArgs(2),
 		Short: "Reset the offsets of an inactive consumer group",
-		Long: "Reset a consumer group's offsets for all partitions of the given topics. The group must have no active " +
-			"members. Unlike kafka-consumer-groups, this command commits the new offsets unless you pass --dry-run. The " +
-			"column FORMER has the offsets from before the reset.",
+		Long: "Reset a consumer group's offsets in the given topics: in all their partitions, unless you pass " +
+			"--partition. The group must have no active members. Unlike kafka-consumer-groups, this command commits the " +
+			"new offsets unless you pass --dry-run. The column FORMER has the offsets from before the reset.",
 		Example: "  kbroker group reset-offsets billing orders --to start\n" +
+			"  kbroker group reset-offsets billing orders --partition 2 --to 1042\n" +
 			"  kbroker group reset-offsets billing orders payments --to 2h --dry-run\n" +
 			"  kbroker group reset-offsets billing orders --to '2026-03-01 14:30'",
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -51,6 +53,7 @@ func (s *Session) resetOffsetsCommand() *cobra.Command {
 			})(cmd, args)
 		}}
 	cmd.Flags().StringVar(&to, "to", "", "The `POSITION` to reset the offsets to: "+positionUsage+" Required.")
+	cmd.Flags().Int32SliceVarP(&reset.only, "partition", "p", nil, "Reset only these partitions of each topic.")
 	cmd.Flags().BoolVar(&reset.create, "create", false, "Create the group if it doesn't exist.")
 	cmd.Flags().BoolVar(&reset.dryRun, "dry-run", false, "Print the result without committing any offset.")
 	return cmd
@@ -72,7 +75,7 @@ func (s *Session) resetOffsets(ctx context.Context, name string, topics []string
 		return fmt.Errorf("cannot reset the offsets of group %s: it has %s. Stop its consumers first", name,
 			text.Counted(g.Members, "active member"))
 	}
-	spans, err := s.spans(ctx, topics, nil, reset.to, s.admin.ListEndOffsets)
+	spans, err := s.spans(ctx, topics, reset.only, reset.to, s.admin.ListEndOffsets)
 	if err != nil {
 		return err
 	}
@@ -81,7 +84,7 @@ func (s *Session) resetOffsets(ctx context.Context, name string, topics []string
 		planned.DryRun = true
 		planned.addFormerOffsets(g)
 		defer s.notice("This was a dry run: no offset was changed.")
-		return s.printGroup(ctx, planned)
+		return s.printReset(ctx, planned)
 	}
 
 	targets := kadm.Offsets{}
@@ -97,7 +100,15 @@ func (s *Session) resetOffsets(ctx context.Context, name string, topics []string
 		after, err = g.movedTo(spans), fmt.Errorf("the offsets of group %s were reset, but can't be checked: %w", name, err)
 	}
 	after.addFormerOffsets(g)
-	return errors.Join(s.printGroup(ctx, after), err)
+	return errors.Join(s.printReset(ctx, after), err)
+}
+
+func (s *Session) printReset(ctx context.Context, g group) error {
+	if err := s.printGroup(g); err != nil {
+		return err
+	}
+	s.announceTransactions(ctx, g.asLagGroup().Positions)
+	return nil
 }
 
 func (r progress) id() topicPartition { return topicPartition{r.Topic, r.Partition} }

@@ -1,6 +1,7 @@
 package native_test
 
 import (
+	"encoding/json"
 	"strings"
 	"testing"
 
@@ -39,4 +40,27 @@ func TestResetOffsets_prints_the_former_offsets_and_has_a_dry_run(t *testing.T) 
 	if err == nil || !strings.Contains(out, `"former":3`) {
 		t.Errorf("if the check fails: got %q and the error %v, want the former offset and an error", out, err)
 	}
+}
+
+func TestResetOffsets_with_a_partition_leaves_the_others(t *testing.T) {
+	b := kbrokertest.Start(t, kbrokertest.Topic("orders", 3))
+	s := shell{t, b.Addr()}
+	for n := range int32(9) {
+		b.Produce(t, "orders", kbrokertest.NewRecord{Value: []byte("a"), Partition: new(n % 3)})
+	}
+	committed := func() (offsets []int64) {
+		var g struct{ Rows []struct{ Committed int64 } }
+		testkit.Check(t, json.Unmarshal([]byte(testkit.Must(s.run("", "group", "describe", "billing", "--json"))), &g))
+		for _, r := range g.Rows {
+			offsets = append(offsets, r.Committed)
+		}
+		return offsets
+	}
+
+	s.want("", "group reset-offsets billing orders --create --to end")
+	s.want("", "group reset-offsets billing orders --partition 1 --to 1")
+	expect.Equal(t, "offsets after the reset of one partition", committed(), []int64{3, 1, 3})
+	s.want("", "group reset-offsets billing orders -p 0,2 --to 2 --dry-run", "lag 4.")
+	s.rejected("group reset-offsets billing orders -p 0,3 --to start", "has no partition 3")
+	expect.Equal(t, "offsets after a dry run and a rejected reset", committed(), []int64{3, 1, 3})
 }

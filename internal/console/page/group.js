@@ -3,30 +3,32 @@
 import { get, post, remove } from "./api.js";
 import { lagChart } from "./chart.js";
 import { badge, button, facts, h, muted, patch } from "./dom.js";
-import { number } from "./format.js";
+import { duration, number, time } from "./format.js";
 import { dialog } from "./forms.js";
 import { stateBadge } from "./groups.js";
 import { pagedTable, table } from "./lists.js";
 import { moveOffsets } from "./offsets.js";
 import { about, href, link } from "./page.js";
-import { heldNotice, loadStallNotice, stallParams, unattendedNotice } from "./stall.js";
+import { blockedNotice, heldNotice, loadStallNotice, stallParams, unattendedNotice } from "./stall.js";
 
 /** @typedef {import("./page.js").Page} Page */
 /**
  * @typedef {{id: string, instanceId?: string, clientId: string, host: string, partitions: Record<string, number[]>}}
  *   Member
  */
-/** @typedef {{offset: number, id?: string, ageMillis: number}} OpenTransaction */
+/** @typedef {{offset: number, id?: string, ageMillis?: number}} OpenTransaction */
 /** @typedef {{topic: string, partition: number}} PartitionID */
-/** @typedef {{partitions: number, first: PartitionID, shard: PartitionID, transactions: OpenTransaction[]}} Held */
+/** @typedef {{partitions: number, first: PartitionID, transactions: OpenTransaction[]}} Held */
 /**
  * @typedef {{topic: string, partition: number, committed: number, next: number, end: number, lag: number, owner?:
- *   string, stillMillis?: number, waiting?: boolean, blockedBy?: OpenTransaction, causeUnknown?: boolean}} Progress
+ *   string, stalledMillis?: number, waiting?: boolean, blockedBy?: OpenTransaction, causeUnknown?: boolean,
+ *   ageMillis?: number, rates?: {arriving: number, committed: number, overMillis: number}}} Progress
  */
+/** @typedef {{timeMillis: number, reason: string, member?: string, leaveReason?: string}} Rebalance */
 /**
  * @typedef {import("./groups.js").Group & {members: Member[], list: import("./api.js").List<Progress>,
  *   failingCommits?: {name: string, meaning: string, request: number}[], heldOffsets?: Held,
- *   unattended?: boolean}} Group
+ *   unattended?: boolean, rebalances?: Rebalance[]}} Group
  */
 
 /** @param {Progress} p */
@@ -72,6 +74,7 @@ export function show(page) {
     patch(
       body,
       g.heldOffsets && heldNotice(g.heldOffsets),
+      blockedNotice(g),
       g.unattended && unattendedNotice(g),
       stall,
       h("section", { "data-key": "lag", class: "card padded" }, h("h2", {}, "Lag"), lagChart(g.samples, g.lag)),
@@ -87,8 +90,22 @@ export function show(page) {
         ),
         h("div", "card", memberTable(page, g)),
       ),
+      g.rebalances &&
+        h(
+          "section",
+          { "data-key": "rebalances", class: "rebalances" },
+          h("h2", {}, "Latest rebalances"),
+          h("div", "card", rebalanceTable(page, g.rebalances)),
+        ),
     );
   });
+}
+
+/** @param {number | undefined} perSecond */
+function rate(perSecond) {
+  if (perSecond === undefined) return muted("–");
+  if (perSecond === 0) return muted("0");
+  return perSecond < 10 ? perSecond.toFixed(perSecond < 0.1 ? 2 : 1) : number(Math.round(perSecond));
 }
 
 /** @param {Page} page @param {Group} g */
@@ -107,7 +124,7 @@ const partitionTable = (page, g) =>
           cell: (p) => [
             `${p.topic} `,
             h("span", "partition", `P${p.partition}`),
-            p.stillMillis ? badge("Stalled", "bad") : null,
+            p.stalledMillis ? badge("Stalled", "bad") : null,
             p.waiting && badge("Waiting"),
           ],
         },
@@ -115,9 +132,33 @@ const partitionTable = (page, g) =>
         { head: "Committed", look: "num m", cell: (p) => (p.committed < 0 ? muted("none") : number(p.committed)) },
         { head: "End offset", look: "num m minor", cell: (p) => number(p.end) },
         { head: "Lag", look: "num s", cell: (p) => (p.lag ? h("b", {}, number(p.lag)) : muted("0")) },
+        { head: "Arriving/s", look: "num s minor", cell: (p) => rate(p.rates?.arriving) },
+        { head: "Committed/s", look: "num m minor", cell: (p) => rate(p.rates?.committed) },
+        {
+          head: "Next record",
+          look: "num m minor",
+          cell: (p) => (p.ageMillis === undefined ? muted("–") : `${duration(Math.max(1, p.ageMillis))} old`),
+        },
       ],
     },
     g.list,
+  );
+
+/** @param {Page} page @param {Rebalance[]} rebalances */
+const rebalanceTable = (page, rebalances) =>
+  table(
+    page,
+    {
+      label: "Latest rebalances",
+      key: (r) => String(r.index),
+      empty: "",
+      columns: [
+        { head: "Time", look: "time", cell: (r) => time(r.timeMillis) },
+        { head: "Reason", look: "wrap", cell: (r) => [r.reason, r.leaveReason && muted(` (${r.leaveReason})`)] },
+        { head: "Member", look: "wrap minor", cell: (r) => r.member ?? muted("none") },
+      ],
+    },
+    rebalances.map((r, index) => ({ ...r, index })).reverse(),
   );
 
 /** @param {Page} page @param {Group} g */

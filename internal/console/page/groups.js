@@ -9,13 +9,13 @@ import { href, noneYet } from "./page.js";
 
 /**
  * @typedef {{name: string, type: string, state: string, assignor?: string, coordinator: number, memberCount: number,
- *   topics: string[], topicCount: number, lag: number, stillMillis?: number, noCommit?: boolean,
+ *   topics: string[], topicCount: number, lag: number, stalledMillis?: number, noCommit?: boolean,
  *   samples?: import("./chart.js").Samples}} Group
  */
 
 /** @param {Group} g */
 export function stateBadge(g) {
-  if (g.stillMillis) return badge("Stalled", "bad");
+  if (g.stalledMillis) return badge("Stalled", "bad");
   if (g.state.endsWith("Rebalance")) return badge("Rebalancing", "warn");
   if (g.state === "Stable") return g.noCommit ? badge("No commit", "warn") : badge("Stable", "good");
   return badge(words(g.state), g.state === "Empty" ? "" : "warn");

@@ -8,7 +8,7 @@ import { dialog, field, input, select } from "./forms.js";
 /** @typedef {import("./group.js").Group} Group */
 /**
  * @typedef {{topic: string, partition: number, from: number, to: number, skipped: number, undecided?: number,
- *   lag: number}} Move
+ *   lag: number, barrier?: {offset: number}}} Move
  */
 /** @typedef {{moves: Move[], members: number, cooperative: boolean, assignorUnknown: boolean}} Plan */
 
@@ -18,6 +18,20 @@ const shownMoves = 100;
 function effect({ from, to, skipped, undecided }) {
   if (skipped < 0) return `replays ${undecided ? "up to " : ""}${number(-skipped)}`;
   return skipped === 0 && from === to ? muted("unchanged") : `skips ${undecided ? "up to " : ""}${number(skipped)}`;
+}
+
+/** @param {Move[]} moves */
+function barrierWarning(moves) {
+  const crossing = moves.filter((m) => m.barrier);
+  if (crossing.length === 0) return null;
+  const [{ topic, partition, barrier }] = crossing;
+  const others = crossing.length > 1 ? `, and into those of ${count(crossing.length - 1, "more partition")}` : "";
+  return notice(
+    `This skips into the open transaction that starts at offset ${barrier?.offset} of ${topic}-${partition}${others}. ` +
+      "A read_committed consumer still waits until it ends, and misses the skipped records if it commits. " +
+      "Wait until it ends, or abort it.",
+    "warn",
+  );
 }
 
 /** @param {Plan} plan */
@@ -61,6 +75,13 @@ const planView = ({ moves, members, cooperative, assignorUnknown }) => [
         ),
         moves.length > shownMoves && h("div", "foot", `and ${count(moves.length - shownMoves, "more partition")}`),
       ),
+  barrierWarning(moves),
+  members === 0 &&
+    moves.length > 0 &&
+    notice(
+      "Consumers that assign their own partitions, as Flink's do, aren't members of the group. " +
+        "Stop them first, or they keep their positions and overwrite the new offsets.",
+    ),
   members > 0 &&
     notice(
       `The group has ${count(members, "member")}. Offsets can only be reset in an empty group, so all are evicted first. ` +

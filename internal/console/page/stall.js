@@ -20,11 +20,13 @@ import { about, href } from "./page.js";
 /** The URL parameters for the partition whose records are shown, and for their page. */
 export const stallParams = ["stall", "before", "from"];
 
+const shownTransactions = 3;
+
 /** @param {import("./group.js").PartitionID} p */
 const nameOf = (p) => `${p.topic}-${p.partition}`;
 
 /** @param {import("./group.js").Held} held */
-export const heldNotice = ({ partitions, first, shard, transactions }) =>
+export const heldNotice = ({ partitions, first, transactions }) =>
   h(
     "section",
     { "data-key": "held", class: "notice held warn" },
@@ -35,15 +37,30 @@ export const heldNotice = ({ partitions, first, shard, transactions }) =>
       partitions > 1 ? count(partitions, "partition") : nameOf(first),
     ),
     h("p", {}, "A consumer that is assigned such a partition waits until the transaction ends. Skipping doesn't help."),
-    h("p", {}, `These transactions are open in ${nameOf(shard)}, which may also store other groups:`),
     h(
       "ul",
       {},
-      transactions.map(({ id, ageMillis }) =>
+      transactions.map(({ id, ageMillis = 0 }) =>
         h("li", {}, id ? h("b", {}, id) : "Unknown ID", `, open for ${duration(ageMillis)}`),
       ),
     ),
   );
+
+/** @param {Group} g @param {Progress} p */
+const isStuck = (g, p) => Boolean(p.stalledMillis || (g.noCommit && p.lag > 0));
+
+/** Names the transactions that the notice about a stall doesn't. @param {Group} g */
+export function blockedNotice(g) {
+  const blocked = g.list.rows.filter((p) => p.blockedBy && !isStuck(g, p));
+  if (blocked.length === 0) return null;
+  const where = blocked.length > 1 ? count(blocked.length, "partition") : nameOf(blocked[0]);
+  return h(
+    "section",
+    { "data-key": "blocked", class: "notice blocked warn" },
+    h("h2", {}, `A long transaction is open in ${where}`),
+    blocked.slice(0, shownTransactions).map(transactionNote),
+  );
+}
 
 /** @param {Group} g */
 export const unattendedNotice = (g) =>
@@ -57,7 +74,7 @@ export const unattendedNotice = (g) =>
 
 /** Loads a group's notice, if it needs one. @param {Page} page @param {Group} g @param {AbortSignal} signal */
 export async function loadStallNotice(page, g, signal) {
-  const stuck = g.list.rows.filter((p) => p.stillMillis || (g.noCommit && p.lag > 0));
+  const stuck = g.list.rows.filter((p) => isStuck(g, p));
   if (stuck.length === 0) return null;
   const chosen = g.list.rows.find((p) => nameOf(p) === page.get("stall"));
   // The old offsets of a topic that no member reads shouldn't distract from the others.
@@ -76,8 +93,8 @@ export async function loadStallNotice(page, g, signal) {
 function stallNotice(page, g, stuck, p, nearby) {
   const where =
     stuck.length > 1 ? count(stuck.length, "partition") : `partition ${stuck[0].partition} of ${stuck[0].topic}`;
-  const title = g.stillMillis
-    ? `No progress for ${duration(g.stillMillis)} in ${where}`
+  const title = g.stalledMillis
+    ? `No progress for ${duration(g.stalledMillis)} in ${where}`
     : `Lag and no commit yet in ${where}`;
   // An automatic commit may have passed the last record of another partition, which then has no lag.
   const partitions = g.list.rows.filter((other) => other.end > 0);
@@ -87,14 +104,15 @@ function stallNotice(page, g, stuck, p, nearby) {
       "a",
       { href: page.with({ stall: nameOf(other), before: "", from: "" }), "aria-current": other === p && "page" },
       nameOf(other),
-      other.stillMillis ? " (stalled)" : "",
+      other.stalledMillis ? " (stalled)" : "",
     );
   return h(
     "section",
-    { "data-key": "stalled", class: `notice stall ${g.stillMillis ? "bad" : "warn"}` },
+    { "data-key": "stalled", class: `notice stall ${g.stalledMillis ? "bad" : "warn"}` },
     h("h2", {}, title),
-    !g.stillMillis &&
+    !g.stalledMillis &&
       h("p", {}, "That is normal if the consumer has just started, or has started at the latest offset."),
+    g.memberCount === 0 && h("p", {}, "Only the time in which the group had members counts."),
     g.failingCommits?.map(({ name, meaning, request }) =>
       h(
         "p",
@@ -120,7 +138,7 @@ function stallNotice(page, g, stuck, p, nearby) {
 
 /** @param {Progress} p */
 function transactionNote(p) {
-  const { offset = 0, id = "" } = p.blockedBy ?? {};
+  const { offset = 0, id = "", ageMillis = 0 } = p.blockedBy ?? {};
   const isPassed = offset < p.next;
   return h(
     "p",
@@ -129,6 +147,7 @@ function transactionNote(p) {
       ? `A possible cause is the open transaction that starts at offset ${offset} of ${nameOf(p)}. `
       : `An open transaction blocks read_committed consumers at offset ${offset} of ${nameOf(p)}. `,
     id && ["Its transactional ID is ", h("b", {}, id), ". "],
+    ageMillis > 0 && `It has been open for ${duration(ageMillis)}. `,
     isPassed && p.committed >= 0 && "The group has committed beyond that offset, so it may not wait for transactions. ",
     "A read_committed consumer continues when the producer commits or aborts it, or when it times out.",
   );

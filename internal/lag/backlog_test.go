@@ -1,4 +1,4 @@
-package console
+package lag
 
 import (
 	"fmt"
@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/kbroker/kbroker/internal/base/groups"
 	"github.com/kbroker/kbroker/internal/base/unread"
 	"github.com/kbroker/kbroker/internal/testutil/expect"
 )
@@ -28,41 +29,34 @@ func autoCommitted(position func(int64) int64) func(int64) int64 {
 	return func(second int64) int64 { return position(second - second%5) }
 }
 
-// watch takes a snapshot at each interval, and asks the latest one every second, as the group's page does. Offsets from
+// watch takes a sample at each interval, and asks the latest one every second, as the group's page does. Offsets from
 // markersFrom on have no records.
 func watch(seconds, interval int64, markersFrom func(second int64) int64, partitions []workload,
-	show func(second int64, all []progress)) {
-	s, start := &groupSnapshot{}, time.Unix(1e9, 0)
+	show func(second int64, all []Row)) {
+	s := &Samples{}
 	for second := range seconds {
-		describe := func() *group {
-			g := &group{Name: "g", Members: []*member{{}}}
-			for i, w := range partitions {
-				committed, end := w.committed(second), w.end(second)
-				g.Progress = append(g.Progress, progress{partitionID: partitionID{"t", int32(i)}, ownerID: w.owner,
-					Committed: committed, Next: committed, End: end, Lag: end - committed})
-			}
-			return g
+		g := Group{ID: "g", HasMembers: true}
+		for i, w := range partitions {
+			p := position(int32(i), w.committed(second), w.end(second))
+			p.Owner = &groups.Member{ID: w.owner}
+			g.Positions = append(g.Positions, p)
 		}
-		now := start.Add(time.Duration(second) * time.Second)
 		if second%interval == 0 {
-			s = s.next(now, []*group{describe()}, func(id partitionID, f unread.Fetch) (unread.Fetched, error) {
+			s = s.next(at(second), []Group{g}, nil, func(id ID, f unread.Fetch) (unread.Fetched, error) {
 				if markersFrom != nil && f.Offset >= markersFrom(second) {
 					return unread.Fetched{Next: partitions[id.Partition].end(second)}, nil
 				}
-				return findRecord(id, f)
+				return findsRecord(id, f)
 			})
 		}
-
-		g := describe()
-		s.markStalled(g, now)
-		show(second, g.Progress)
+		show(second, s.Rows(g, at(second)))
 	}
 }
 
 // verdicts returns each partition's changes of verdict, such as "12s waiting".
 func verdicts(seconds, interval int64, markersFrom func(second int64) int64, partitions ...workload) [][]string {
 	changes, last := make([][]string, len(partitions)), slices.Repeat([]string{"fine"}, len(partitions))
-	watch(seconds, interval, markersFrom, partitions, func(second int64, all []progress) {
+	watch(seconds, interval, markersFrom, partitions, func(second int64, all []Row) {
 		for i, p := range all {
 			verdict := "fine"
 			if p.Waiting {
@@ -79,7 +73,7 @@ func verdicts(seconds, interval int64, markersFrom func(second int64) int64, par
 	return changes
 }
 
-func TestBacklog_only_its_reduction_excuses_a_partition_that_does_not_advance(t *testing.T) {
+func TestBacklog_only_commits_in_an_overdue_one_excuse_a_partition_that_does_not_advance(t *testing.T) {
 	stuck := workload{"a", constant(0), constant(100)}
 	until := func(end int64, position func(int64) int64) func(int64) int64 {
 		return func(second int64) int64 { return min(end, position(second)) }
@@ -103,20 +97,20 @@ func TestBacklog_only_its_reduction_excuses_a_partition_that_does_not_advance(t 
 		{name: "a backlog in a live partition", want: []string{"15s waiting", "72s stalled"},
 			other: workload{"a", autoCommitted(func(second int64) int64 { return min(110*second, 6000+10*second) }),
 				growing(6000, 10)}},
-		{name: "a backlog that grows first", want: []string{"12s stalled", "50s waiting", "132s stalled"},
+		{name: "a backlog that grows first", want: []string{"22s stalled", "35s waiting", "132s stalled"},
 			other: workload{"a", autoCommitted(until(12000, growing(0, 100))), until(12000, growing(0, 400))}},
 		{name: "the backlog of another member", want: []string{"12s stalled"},
 			other: workload{"b", autoCommitted(growing(0, 10)), constant(6000)}},
 		{name: "a backlog that is stuck too", want: []string{"12s stalled"}, other: stuck},
-		{name: "keeping up with steady traffic", want: []string{"12s stalled"},
+		{name: "keeping up with steady traffic", want: []string{"22s stalled"},
 			other: workload{"a", late(1, autoCommitted(growing(0, 100))), growing(0, 100)}},
 		{name: "keeping up with occasional records", want: []string{"22s stalled"},
 			other: workload{"a", late(1, autoCommitted(sparse)), sparse}},
 		{name: "keeping up with occasional transactions", want: []string{"12s stalled"}, markersFrom: lastMarker,
 			other: workload{"a", late(1, lastMarker), transactions}},
-		{name: "staying a minute behind", want: []string{"12s stalled"},
+		{name: "staying a minute behind", want: []string{"15s waiting"},
 			other: workload{"a", func(second int64) int64 { return 100 * (second - second%7) }, growing(6000, 100)}},
-		{name: "falling behind", want: []string{"12s stalled"},
+		{name: "falling behind, as in a hot partition", want: []string{"15s waiting"},
 			other: workload{"a", autoCommitted(growing(0, 50)), growing(6000, 100)}},
 	} {
 		got := verdicts(300, 5, c.markersFrom, stuck, c.other)[0]
@@ -137,7 +131,7 @@ func TestBacklog_a_consumer_that_reads_twelve_partitions_in_turn_is_never_stalle
 
 				for n, got := range verdicts(partitions*turn, interval, nil, all...) {
 					if slices.ContainsFunc(got, func(change string) bool { return strings.HasSuffix(change, "stalled") }) {
-						t.Errorf("turns of %d s, snapshots every %d s, %d new records a second: partition %d got %v, "+
+						t.Errorf("turns of %d s, samples every %d s, %d new records a second: partition %d got %v, "+
 							"want it never stalled", turn, interval, arriving, n, got)
 					}
 				}
@@ -148,7 +142,7 @@ func TestBacklog_a_consumer_that_reads_twelve_partitions_in_turn_is_never_stalle
 
 func TestBacklog_is_not_reduced_by_retention(t *testing.T) {
 	start := time.Unix(1e9, 0)
-	b := newBacklog(progress{Committed: 5, Next: 5, End: 1000, Lag: 995}, start)
-	_, change := b.observe(progress{Committed: 5, Next: 500, End: 1000, Lag: 500}, start.Add(time.Minute))
+	b := newBacklog(Position{Committed: 5, Next: 5, End: 1000, Lag: 995}, start)
+	_, change := b.observe(Position{Committed: 5, Next: 500, End: 1000, Lag: 500}, start.Add(time.Minute))
 	expect.Equal(t, "change after the log start offset has advanced", change, lagNotReduced)
 }

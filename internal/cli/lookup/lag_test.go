@@ -8,10 +8,14 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
+	"github.com/kbroker/kbroker/internal/base/groups"
 	"github.com/kbroker/kbroker/internal/cli/lookup"
 	"github.com/kbroker/kbroker/internal/control/faults"
+	"github.com/kbroker/kbroker/internal/lag"
 	"github.com/kbroker/kbroker/internal/localcluster"
 	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
@@ -63,10 +67,10 @@ func (s shop) client(user string, opts ...kgo.Opt) *kgo.Client {
 // search returns the IDs of the transactions that block a user at an offset, and how long the search took.
 func (s shop) search(user string, next int64) (ids []string, took time.Duration) {
 	client, start := s.client(user), time.Now()
-	at := []lookup.Position{{Topic: "orders", Next: next, End: 3}}
+	at := []lag.Position{{ID: lag.ID{Topic: "orders"}, Committed: next, Next: next, End: 3, Lag: 3 - next}}
 	for _, b := range lookup.BlockingTransactions(s.t.Context(), client, at) {
-		expect.Equal(s.t, "offset of the transaction", b.Offset, 2)
-		ids = append(ids, b.ID)
+		expect.Equal(s.t, "offset of the transaction", b.BlockedBy.Offset, 2)
+		ids = append(ids, b.BlockedBy.ID)
 	}
 	return ids, time.Since(start)
 }
@@ -125,5 +129,45 @@ func TestBlockingTransactions_gives_up_on_an_unresponsive_broker(t *testing.T) {
 		got, took := s.search("admin", 2)
 		expect.Equal(s.t, "transactions", got, nil)
 		expect.Equal(s.t, "time waited", took, 2*time.Second)
+	})
+}
+
+func TestAccount_has_held_offsets_and_ages_only_for_those_who_may_see_them(t *testing.T) {
+	withShop(t, 0, 0, func(s shop) {
+		ctx, admin := s.t.Context(), s.client("admin", kgo.MaxVersions(kversion.V3_5_0()))
+		testkit.CreateTopic(s.t, admin, "secret", 1, 1)
+		testkit.Must(kadm.NewClient(admin).CreateACLs(ctx, kadm.NewACLs().Allow("User:monitor").AllowHosts("*").
+			Groups("g").Operations(kadm.OpDescribe).ResourcePatternType(kadm.ACLPatternLiteral)))
+		p := testkit.Must((&kmsg.InitProducerIDRequest{TransactionalID: new("copier"), TransactionTimeoutMillis: 600_000,
+			ProducerID: -1, ProducerEpoch: -1}).RequestWith(ctx, admin))
+		testkit.Must((&kmsg.AddOffsetsToTxnRequest{TransactionalID: "copier", ProducerID: p.ProducerID,
+			Group: "g"}).RequestWith(ctx, admin))
+		first := []kmsg.TxnOffsetCommitRequestTopicPartition{{Offset: 1}}
+		testkit.Must((&kmsg.TxnOffsetCommitRequest{TransactionalID: "copier", Group: "g", Generation: -1,
+			ProducerID: p.ProducerID, Topics: []kmsg.TxnOffsetCommitRequestTopic{{Topic: "orders", Partitions: first},
+				{Topic: "secret", Partitions: first}}}).RequestWith(ctx, admin))
+		time.Sleep(time.Minute)
+
+		g := lag.Group{ID: "g", HasMembers: true, Positions: []lag.Position{{ID: lag.ID{Topic: "orders"}, End: 3, Lag: 3}}}
+		const advice = "A consumer that is assigned such a partition waits until the transaction ends. Skipping records " +
+			"doesn't help."
+		for user, want := range map[string][]string{
+			"admin": {`An open transaction holds the group's offsets in orders-0. It began 1m0s ago, and its ` +
+				`transactional ID is "copier".`, advice, "The next unread record of orders-0 is 1m0s old, by its timestamp."},
+			"monitor": {"An open transaction holds the group's offsets in orders-0.", advice},
+		} {
+			got := lookup.Account(ctx, s.client(user), g, &lag.Samples{}, time.Now()).Sentences()
+			expect.Equal(s.t, "account for "+user, got, want)
+		}
+		expect.Equal(s.t, "denials", s.log.Take("request denied"), nil)
+
+		activity := func(user string, r *kmsg.DescribeGroupsRequest) groups.Activity {
+			return groups.ActivityIn(testkit.Must(r.RequestWith(ctx, s.client(user).SeedBrokers()[0])))
+		}
+		expect.Equal(s.t, "partitions that the broker names",
+			activity("monitor", groups.ActivityRequest("g")).Holders[0].Partitions, map[string][]int32{"orders": {0}})
+		expect.Equal(s.t, "activity without the group's ACL", activity("reader", groups.ActivityRequest("g")).Holders, nil)
+		expect.Equal(s.t, "activity without the tag",
+			activity("admin", &kmsg.DescribeGroupsRequest{Groups: []string{"g"}}).Holders, nil)
 	})
 }

@@ -1,4 +1,4 @@
-package console
+package lag
 
 import (
 	"errors"
@@ -18,7 +18,8 @@ const searchAfter = stalledAfter / 2
 // searchBackoff is how long a search for a group's next record rests after a fetch has failed.
 const searchBackoff = 30 * time.Second
 
-// stall is a period during which a group has unread records and does not advance. It has no clock and does no I/O.
+// stall is a period during which a group has unread records and does not advance. Its times are on the clock of
+// the group's history. It does no I/O.
 type stall struct {
 	next, end int64
 	// firstEnd is the partition's end offset when the stall started.
@@ -26,23 +27,28 @@ type stall struct {
 	since    time.Time
 	// reachedAt is when the group was first seen at next. Unlike since, it never changes.
 	reachedAt time.Time
-	// search looks for the group's next record, and cause is its result. After a failure, it rests until retryAt.
+	// search looks for the group's next record, and cause is its result. After a failure, it rests until retryAt, which
+	// is on the system clock.
 	search  unread.Search
 	cause   unread.Cause
 	retryAt time.Time
 	// searched is set once the search has had its turn.
 	searched bool
-	// blockedBy is the open transaction that starts before the next visible record or at it, or nil.
-	blockedBy *openTransaction
-	// backlogReducedAt is when the partition's owner last reduced a backlog in another partition.
+	// blockedAt is the first offset of the open transaction, if that is the cause.
+	blockedAt int64
+	// backlogReducedAt is when the partition's owner last committed in an overdue backlog of another partition.
 	backlogReducedAt time.Time
-	// earlyProgressAt is when the owner last reduced any other lag within stalledAfter of the start. A backlog that has
+	// earlyProgressAt is when the owner last committed any other lag within stalledAfter of the start. A backlog that has
 	// arrived together with this partition's records can't be overdue by then, so the verdict is postponed.
 	earlyProgressAt time.Time
 }
 
-// follow returns the stall that continues w, given the partition's progress at a later time.
-func (w stall) follow(p progress, now time.Time) stall {
+func newStall(p Position, now time.Time) stall {
+	return stall{next: p.Next, end: p.End, firstEnd: p.End, since: now, reachedAt: now, search: unread.From(p.Next)}
+}
+
+// follow returns the stall that continues w, given the partition's position at a later time.
+func (w stall) follow(p Position, now time.Time) stall {
 	if w.cause == unread.NoRecords && w.end != p.End { // the group had nothing to read until now
 		return stall{next: p.Next, end: p.End, firstEnd: p.End, since: now, reachedAt: w.reachedAt, search: w.search}
 	}
@@ -50,31 +56,29 @@ func (w stall) follow(p progress, now time.Time) stall {
 	return w
 }
 
-// diagnose determines the cause. open is the partition's oldest open transaction, or nil. fetch is nil if the search
-// must not continue now.
-func (w *stall) diagnose(open *openTransaction, now time.Time, fetch func(unread.Fetch) (unread.Fetched, error)) {
-	log := unread.Log{LastStable: w.end, End: w.end}
-	if open != nil {
-		log.LastStable = min(open.Offset, w.end)
+// continueSearch looks for the next record, unless the search rests.
+func (w *stall) continueSearch(log unread.Log, systemNow time.Time, fetch func(unread.Fetch) (unread.Fetched, error)) {
+	if systemNow.Before(w.retryAt) {
+		return
 	}
-	if fetch != nil && !now.Before(w.retryAt) {
-		err := w.search.Continue(log, fetch)
-		w.searched = !errors.Is(err, errNoTimeLeft)
-		if err != nil && w.searched {
-			w.retryAt = now.Add(searchBackoff)
-		}
+	err := w.search.Continue(log, fetch)
+	hasFailed := err != nil && !errors.Is(err, errNoTimeLeft)
+	if hasFailed {
+		w.retryAt = systemNow.Add(searchBackoff)
 	}
-	w.cause = w.search.Cause(log)
+	w.searched = hasFailed || w.search.Cause(log) != unread.Unknown
+}
 
-	if w.cause != unread.OpenTransaction {
-		open = nil
-	}
-	isSame := open != nil && w.blockedBy != nil && open.Offset == w.blockedBy.Offset
-	if w.blockedBy != nil && !isSame {
+// diagnose determines the cause from what the search has found.
+func (w *stall) diagnose(log unread.Log, now time.Time) {
+	wasBlocked := w.cause == unread.OpenTransaction
+	w.cause = w.search.Cause(log)
+	isSame := w.cause == unread.OpenTransaction && w.blockedAt == log.LastStable
+	if wasBlocked && !isSame {
 		// The transaction has ended. The group could only now read its records, so it gets the usual time for them.
 		w.since = now
 	}
-	w.blockedBy = open
+	w.blockedAt = log.LastStable
 }
 
 // noteOwner records what the partition's owner has done in its other partitions.
@@ -87,8 +91,8 @@ func (w *stall) noteOwner(change lagChange, now time.Time) {
 	}
 }
 
-// mark sets the verdict in the progress of a group that has members and is still at w.next.
-func (w *stall) mark(p *progress, now time.Time) {
+// mark sets the verdict in the row of a group that is still at w.next.
+func (w *stall) mark(p *Row, now time.Time) {
 	switch {
 	case now.Sub(w.since) < stalledAfter:
 	case now.Sub(w.backlogReducedAt) < stalledAfter:
@@ -97,8 +101,5 @@ func (w *stall) mark(p *progress, now time.Time) {
 	default:
 		p.StalledMillis = now.Sub(w.since).Milliseconds()
 		p.CauseUnknown = w.cause == unread.Unknown
-		if w.blockedBy != nil {
-			p.BlockedBy = new(*w.blockedBy) // a copy, to which each caller adds the ID that it may see
-		}
 	}
 }
