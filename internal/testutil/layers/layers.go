@@ -28,7 +28,7 @@ const (
 		"internal/registry/schema/... internal/registry/serde internal/registry/catalog internal/registry/protofiles"
 	services = protocol + " " + clients + " internal/registry/... internal/control/... internal/httpapi/... " +
 		"internal/console/... internal/clusterlink/... internal/offline/... internal/backup/... " +
-		"internal/reassign/... internal/redpanda/... internal/reset/..."
+		"internal/reassign/... internal/redpanda/... internal/reset/... internal/lag"
 	brokers = services + " internal/broker/... internal/localcluster/... internal/testutil/memnet"
 )
 
@@ -74,6 +74,7 @@ var rules = []rule{
 	{"wire/...", []string{"internal/auth/... storage/vfs"}},
 	{"handlers/...", []string{protocol}},
 
+	{"internal/lag", []string{"storage/batch"}},
 	{"internal/registry/schema/...", nil},
 	{"internal/registry/catalog", []string{"internal/registry/schema"}},
 	{"internal/registry/...", []string{node, "internal/ingest"}},
@@ -86,14 +87,16 @@ var rules = []rule{
 	{"internal/redpanda", []string{"internal/config"}},
 	{"internal/redpanda/admin", []string{metadata, "internal/redpanda internal/httpapi/... internal/auth/audit"}},
 	{"internal/httpapi/...", []string{node, "internal/auth/... wire internal/redpanda"}},
-	{"internal/control/...", []string{coordinators, "internal/auth/... internal/ingest wire internal/registry/..."}},
+	{"internal/control/...", []string{coordinators, "internal/auth/... internal/ingest wire internal/registry/...",
+		"internal/lag"}},
 	{"internal/console/...", []string{coordinators, "internal/control/... internal/httpapi/... internal/registry/...",
-		"internal/auth/audit"}},
+		"internal/auth/audit internal/lag"}},
 
 	{"internal/reset/...", []string{protocol, "internal/control/... internal/registry/..."}},
 	{"internal/broker/...", []string{services, "internal/testutil/memnet"}},
 	{"internal/localcluster/...", []string{brokers}},
-	{"internal/cli/...", []string{clients, "internal/redpanda internal/control/record internal/coord/schema"}},
+	{"internal/cli/...", []string{clients, "internal/redpanda internal/control/record internal/coord/schema",
+		"internal/lag"}},
 	{"internal/testcontainers/...", []string{brokers, "internal/cli/..."}},
 	{"cmd/kbroker/...", []string{brokers, "internal/cli/... internal/objectstore/... internal/testcontainers",
 		"internal/zookeeper"}},
