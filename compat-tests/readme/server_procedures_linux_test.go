@@ -75,6 +75,9 @@ func TestServer_runs_the_procedures_for_backups_recovery_and_troubleshooting(t *
 
 	l.followOnServer(procedure(t, "recovery.md", "Full disks")...)
 	l.followOnServer(procedure(t, "recovery.md", "Emptying a topic")...)
+
+	l.followOnServer(procedure(t, "backup.md", "Restoring one broker")...)
+	l.succeeds(workstation, "kbroker consume orders", "k a\nk b\nk c")
 }
 
 func TestServer_runs_the_procedures_for_a_cluster(t *testing.T) {
