@@ -48,7 +48,8 @@ func TestProductionServer_can_be_followed_from_the_package_to_three_brokers(t *t
 	l.follow(serverPage(t, "## Setting it up", "### Upgrading"))
 	l.succeeds("broker-1", "find /var/lib/kbroker -mindepth 1 -delete", "")
 	l.follow(serverPage(t, "### Upgrading", spreading))
-	l.follow(strings.ReplaceAll(serverPage(t, secondBroker, spreading), "broker-2", "broker-3"))
+	l.follow(strings.NewReplacer("broker-2", "broker-3", "node.id=2", "node.id=3").Replace(
+		serverPage(t, secondBroker, spreading)))
 	l.follow(serverPage(t, spreading, "\x00"))
 
 	l.succeeds(workstation, "kbroker topic", "orders 3 3 1 ...")
