@@ -3,6 +3,7 @@ package console
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	jsonrecord "github.com/kbroker/kbroker/internal/control/record"
 	"github.com/kbroker/kbroker/internal/registry/schema"
@@ -20,6 +21,9 @@ type resent struct {
 func (c *call) encode(part serde.Part, in typedInput, before resent) (jsonrecord.Encoded, error) {
 	if in.Form != asSchema {
 		data, err := in.bytes(before.raw)
+		if before.losesSchemaID(part, in.Form) {
+			return jsonrecord.WithoutSchemaID(part, data), err
+		}
 		return jsonrecord.Encoded{Data: data}, err
 	}
 	if c.cfg.Registry == nil {
@@ -34,6 +38,14 @@ func (c *call) encode(part serde.Part, in typedInput, before resent) (jsonrecord
 		MessageOption: func(serde.Part) string { return "the field Protobuf message" }})
 	return encoder.Encode(c.ctx, jsonrecord.Request{Topic: before.topic, Part: part, Given: before.editedTo(in),
 		Headers: before.headers, HasNoID: before.chosen != nil, Choice: choice})
+}
+
+// losesSchemaID reports whether a header with the part's schema ID would be wrong for data in a format without a schema.
+// Hex and Base64 may be an edit of the payload, and so may an edit that keeps the format.
+func (r resent) losesSchemaID(part serde.Part, form string) bool {
+	hasHeader := slices.ContainsFunc(r.headers, func(h jsonrecord.Header) bool { return h.Key == part.HeaderKey() })
+	isPlain := form == asText || form == asJSON || numberBytes(form) > 0
+	return hasHeader && isPlain && form != r.render().datum.Form
 }
 
 // choiceOf returns the schema that a form selects, which is never the zero Choice.

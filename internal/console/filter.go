@@ -77,12 +77,22 @@ func (n *searchTerm) inContent(c content) bool {
 // recordFilter selects records. All conditions that are set must match.
 type recordFilter struct {
 	key, value *searchTerm
-	// header matches a substring of a header's name or value. In a NAME=VALUE search, headerName must equal the header's
-	// name, and header matches only its value.
-	header         *searchTerm
-	headerName     *string
+	// header matches a substring of a header's name or value.
+	header *searchTerm
+	// pair is set if that search has the form NAME=VALUE. header then matches only values, such as Base64 with padding.
+	pair           *headerPair
 	fields         []fieldFilter
 	keyAs, valueAs format
+}
+
+// headerPair matches a header that has this name, and a value that contains the term.
+type headerPair struct {
+	name  string
+	value *searchTerm
+}
+
+func (p *headerPair) matches(name, value []byte) bool {
+	return strings.EqualFold(string(name), p.name) && p.value.in(value)
 }
 
 func (c *call) recordFilter() (f recordFilter, err error) {
@@ -98,37 +108,36 @@ func (c *call) recordFilter() (f recordFilter, err error) {
 	}
 
 	header := c.query.Get("header")
-	if name, value, ok := strings.Cut(header, "="); ok {
-		name = strings.TrimSpace(name)
-		f.headerName, header = &name, value
-	}
 	f.header = newSearchTerm(header)
+	if name, value, ok := strings.Cut(header, "="); ok {
+		f.pair = &headerPair{name: strings.TrimSpace(name), value: newSearchTerm(value)}
+	}
 	return f, nil
 }
 
 // headerTerms returns the terms that are searched for in the name and in the value of a header.
-func (f *recordFilter) headerTerms(name []byte) (inName, inValue *searchTerm) {
+func (f *recordFilter) headerTerms(name, value []byte) (inName, inValue *searchTerm) {
 	switch {
-	case f.headerName == nil:
+	case f.pair == nil:
 		return f.header, f.header
-	case strings.EqualFold(string(name), *f.headerName):
-		return nil, f.header
+	case f.pair.matches(name, value):
+		return nil, f.pair.value
 	}
-	return nil, nil
+	return nil, f.header
 }
 
-func (f *recordFilter) searchesHeaders() bool { return f.header != nil || f.headerName != nil }
+func (f *recordFilter) searchesHeaders() bool { return f.header != nil }
 
 // matchingHeader returns the first header of a record that matches the search.
 func (f *recordFilter) matchingHeader(r *record) (name, value []byte, ok bool) {
 	for name, value := range r.headers.All() {
 		var matches bool
-		if f.headerName == nil {
-			matches = f.header.in(name) || f.header.in(value)
+		if f.pair == nil {
+			matches = f.header.in(name)
 		} else {
-			matches = strings.EqualFold(string(name), *f.headerName) && f.header.in(value)
+			matches = f.pair.matches(name, value)
 		}
-		if matches {
+		if matches || f.header.in(value) {
 			return name, value, true
 		}
 	}

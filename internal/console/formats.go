@@ -6,6 +6,7 @@ import (
 
 	"github.com/kbroker/kbroker/internal/registry/catalog"
 	"github.com/kbroker/kbroker/internal/registry/schema"
+	"github.com/kbroker/kbroker/internal/registry/schema/protobuf"
 	"github.com/kbroker/kbroker/internal/registry/serde"
 )
 
@@ -14,9 +15,9 @@ import (
 // may be "latest" and MESSAGE may be empty.
 type format struct {
 	number string
-	// schema decodes data without a schema ID. indexes locate a Protobuf message in it.
+	// schema decodes data without a schema ID. message is set too if it is a Protobuf schema.
 	schema  *schema.Schema
-	indexes []int
+	message *protobuf.Message
 	ref     schemaRef
 }
 
@@ -42,11 +43,27 @@ func (c *call) format(param string) (format, error) {
 	}
 
 	f := format{schema: found.Schema, ref: schemaRef{ID: found.ID, Chosen: true, Placement: serde.Nowhere}}
-	if f.indexes, err = f.schema.Indexes(message); err != nil {
+	indexes, err := f.schema.Indexes(message)
+	if err != nil {
 		return format{}, invalid("%v", err)
 	}
-	f.ref.Type, f.ref.Name = string(f.schema.Type()), f.schema.Name(f.indexes)
+	f.ref.Type, f.ref.Name = string(f.schema.Type()), f.schema.Name(indexes)
+	if file := f.schema.Protobuf(); file != nil {
+		m, err := file.Message(indexes)
+		if err != nil {
+			return format{}, invalid("%v", err)
+		}
+		f.message = &m
+	}
 	return f, nil
+}
+
+func (f format) decode(raw []byte) (document []byte, unknown protobuf.UnknownField, err error) {
+	if f.message != nil {
+		return f.message.ToJSON(raw, protobuf.Written)
+	}
+	document, err = f.schema.ToJSON(raw, nil, schema.Readable)
+	return document, unknown, err
 }
 
 // as applies a format. Data keeps its own schema if the registry knows its ID, unless only the chosen one decodes it.
@@ -57,11 +74,12 @@ func (c content) as(f format) content {
 	if f.schema == nil || c.raw == nil || isCertain {
 		return c.withNumber(f.number)
 	}
-	document, err := f.schema.ToJSON(c.raw, f.indexes, schema.Readable)
+	document, unknown, err := f.decode(c.raw)
 	if hasOwnSchema && err != nil {
 		return c
 	}
 	c.chosen = new(decodedContent(c.raw, document, f.ref, err))
+	c.chosen.unknownField = unknown
 	return c
 }
 

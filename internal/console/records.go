@@ -150,10 +150,10 @@ func (c *call) rowPicker() (func(*record) *recordRow, error) {
 			return nil
 		}
 		k, v := key.render(), value.render()
-		row := rowOf(r, k.excerpt(rowBytes, filter.key), v.excerpt(rowBytes, filter.value))
+		row := rowOf(r, k.matched(filter.key), v.matched(filter.value))
 		if filter.searchesHeaders() {
 			name, value, _ := filter.matchingHeader(r)
-			inName, inValue := filter.headerTerms(name)
+			inName, inValue := filter.headerTerms(name, value)
 			row.Header = &header{content{raw: name}.render().excerpt(rowBytes, inName),
 				content{raw: value}.render().excerpt(rowBytes, inValue)}
 		}
@@ -296,7 +296,7 @@ func (c *call) showRecord() (any, error) {
 		if len(opened.Headers) == maxHeaders {
 			break
 		}
-		inName, inValue := filter.headerTerms(name)
+		inName, inValue := filter.headerTerms(name, value)
 		opened.Headers = append(opened.Headers, header{content{raw: name}.render().show(headerBytes, inName),
 			content{raw: value}.render().show(headerBytes, inValue)})
 	}

@@ -6,9 +6,9 @@ import { badge, h, muted } from "./dom.js";
 /** @typedef {import("./code.js").Marks} Marks */
 /**
  * @typedef {{form: "null" | "text" | "json" | "hex" | "schema" | "integer" | "long" | "double", text: string, skipped?:
- *   boolean, cut?: boolean, marks?: Marks, bytes: number, hex?: string, hexMarks?: Marks, excerpt?: Datum, schema?:
- *   {id: number, type: string, name?: string, chosen?: boolean, placement: string}, problem?: string, note?: string}}
- *   Datum
+ *   boolean, cut?: boolean, marks?: Marks, matchesOnlyRaw?: boolean, bytes: number, hex?: string, hexMarks?: Marks,
+ *   excerpt?: Datum, schema?: {id: number, type: string, name?: string, chosen?: boolean, placement: string}, problem?:
+ *   string, note?: string, unknownField?: string}} Datum
  */
 
 /** The formats of Java's serializers for numbers. @type {Record<string, {label: string, size: number}>} */
@@ -39,6 +39,8 @@ export function brief(d) {
   const before = (d.skipped ? "…" : "") + d.text.slice(0, first).replaceAll(/[ \t\r\n]+/g, " ");
   return [
     d.problem && badge(d.form === "schema" ? "schema mismatch" : d.schema ? "undecodable" : "invalid JSON", "bad"),
+    d.matchesOnlyRaw && badge("only raw bytes match"),
+    d.unknownField && badge("unknown fields", "warn"),
     d.form === "hex" && muted("0x"),
     before && h("span", "before", h("bdi", { dir: "ltr" }, show(before))),
     before.endsWith(" ") && " ", // the browser drops it from the end of the clipped text

@@ -30,7 +30,7 @@ export function decodeAs(page, part) {
       h(
         "p",
         {},
-        `The schema applies to this topic's ${part}s that have no known schema ID. Only this browser remembers the choice.`,
+        `The schema applies to this topic's ${part}s that no schema ID decodes. Only this browser remembers the choice.`,
       ),
       field("Subject", subject.control),
       subject.suggestions,

@@ -8,7 +8,9 @@ import { chip } from "./lists.js";
 
 /** @typedef {import("./page.js").Page} Page */
 
-export const layoutParams = ["column", "keyAs", "valueAs"];
+/** Every link within a topic keeps these, because they decide what Send writes. */
+export const formatParams = ["keyAs", "valueAs"];
+export const layoutParams = ["column", ...formatParams];
 
 /** The broker's limit for columns, and for filters. */
 const maxFields = 12;
@@ -53,7 +55,7 @@ export function restoreLayout(page) {
 
 /** @param {string} topic @param {Page} [page] The topic's page, whose URL takes precedence. */
 export function topicFormats(topic, page) {
-  const [keyAs, valueAs] = ["keyAs", "valueAs"].map((param) => page?.get(param) || remembered(topic, param)[0] || "");
+  const [keyAs, valueAs] = formatParams.map((param) => page?.get(param) || remembered(topic, param)[0] || "");
   return { keyAs, valueAs };
 }
 

@@ -182,15 +182,22 @@ export function filterBox(page, param, label) {
 export const chip = (noun, text, remove) =>
   button([h("span", { title: printable(text) }, text), icon("close")], remove, "chip", `Remove the ${noun} ${text}`);
 
-/** @param {Page} page @param {[tab: string, label: string][]} all The first tab's ID is "". */
-export const tabs = (page, all) =>
-  h(
-    "nav",
-    { class: "tabs", "aria-label": "Sections" },
-    all.map(([tab, label]) =>
-      h("a", { href: href(page.view, page.name, { tab }), "aria-current": tab === page.get("tab") && "page" }, label),
+/**
+ * @param {Page} page @param {[tab: string, label: string][]} all The first tab's ID is "".
+ * @param {string[]} kept The URL parameters that all tabs share.
+ */
+export function tabs(page, all, kept = []) {
+  const nav = h("nav", { class: "tabs", "aria-label": "Sections" });
+  /** @param {string} tab */
+  const hrefOf = (tab) => href(page.view, page.name, { tab, ...page.pick(...kept) });
+  page.watch(kept, () =>
+    patch(
+      nav,
+      all.map(([tab, label]) => h("a", { href: hrefOf(tab), "aria-current": tab === page.get("tab") && "page" }, label)),
     ),
   );
+  return nav;
+}
 
 /**
  * Shows a list next to a detail panel for the row that a URL parameter identifies.

@@ -130,6 +130,12 @@ function numberChoice(page, name, d) {
   );
 }
 
+/** Plain data can start like a schema ID, but a header is no coincidence. @param {Datum} d */
+function mayHaveOtherSchema({ schema, problem }) {
+  if (!schema?.type || schema.chosen) return true;
+  return Boolean(problem) && schema.placement !== "header";
+}
+
 /** Enter and Space click a field of a JSON block. @param {KeyboardEvent} event */
 function pressField(event) {
   const target = /** @type {HTMLElement} */ (event.target);
@@ -197,6 +203,12 @@ function part(page, label, d, file) {
         ),
       ),
       d.problem && notice(d.problem),
+      d.unknownField &&
+        notice(
+          `The ${name} has fields that the chosen message lacks, such as ${d.unknownField}. They aren't shown. ` +
+            "Check the message and the version.",
+          "warn",
+        ),
       d.schema &&
         h(
           "p",
@@ -210,7 +222,7 @@ function part(page, label, d, file) {
         ),
       content(form),
       about.schemas &&
-        (!d.schema?.type || d.schema.chosen) &&
+        mayHaveOtherSchema(d) &&
         h(
           "div",
           "actions",

@@ -32,7 +32,7 @@ const place = (r) => `${r.partition}:${r.offset}`;
 /** @type {import("./lists.js").Column<Row>} */
 const headerColumn = {
   head: "Header",
-  look: "value mono",
+  look: "header mono",
   cell: ({ header }) => header && [h("small", "clipped", brief(header.name)), brief(header.value)].flat(),
 };
 
@@ -43,11 +43,11 @@ const headerColumn = {
 function columns(page) {
   const chosen = fieldColumns(page);
   /** @param {string} search */
-  const minor = (search) => (chosen.length > 0 && !page.get(search) ? "minor" : "");
+  const look = (search) => (chosen.length === 0 ? "" : page.get(search) ? "matching" : "minor");
   /** @type {import("./lists.js").Column<Row>[]} */
   const [first, ...others] = [
     ...chosen,
-    { head: "Value", look: `value mono ${minor("q")}`, cell: (r) => brief(r.value) },
+    { head: "Value", look: `value mono ${look("q")}`, cell: (r) => brief(r.value) },
   ];
   return [
     {
@@ -56,7 +56,7 @@ function columns(page) {
       cell: (r) => [h("span", { class: "partition", title: "Partition" }, `P${r.partition} `), r.offset],
     },
     { head: "Time", look: "time minor", cell: (r) => time(r.millis) },
-    { head: "Key", look: `key mono ${minor("key")}`, cell: (r) => brief(r.key) },
+    { head: "Key", look: `key mono ${look("key")}`, cell: (r) => brief(r.key) },
     ...(page.get("header").trim() ? [headerColumn] : []),
     { ...first, cell: (r) => [transactionBadge(r), first.cell(r)].flat(2) },
     ...others,

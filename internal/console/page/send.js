@@ -2,6 +2,7 @@
 
 import { post, reason } from "./api.js";
 import { indented } from "./code.js";
+import { converted } from "./convert.js";
 import { numberForms, schemaChoice } from "./datum.js";
 import { button, h, icon, muted } from "./dom.js";
 import { topicFormats } from "./fields.js";
@@ -75,27 +76,44 @@ function partFields(label, topic, format, was) {
   if (was?.form === "schema") text.rows = Math.min(Math.max(text.rows, text.value.split("\n").length), maxRows);
   /** Whether the form is decided. Until then, it follows the topic's format, or else its subject. */
   let chosen = Boolean(was);
-  const schema = schemaFields(label, text, was, (hasSubject) => {
-    if (!chosen) form.value = formOf(format) ?? (hasSubject ? "schema" : "text");
+  let hasSubject = false;
+  /** The form that the text is in. */
+  let textForm = form.value;
+  /** @type {{form: string, text: string} | undefined} What was entered before the form was changed. */
+  let source;
+  /** @param {string} to */
+  const setForm = (to) => (form.value = textForm = to);
+  const followTopic = () => chosen || setForm(formOf(format) ?? (hasSubject ? "schema" : "text"));
+  const schema = schemaFields(label, text, was, (found) => {
+    hasSubject = found;
+    followTopic();
     changed();
   });
   schema.setTopic(topic, format);
   const state = () => JSON.stringify([form.value, text.value, schema.state()]);
   const untouched = state();
   const isEdited = () => state() !== untouched;
-  for (const control of [form, schema.element]) control.addEventListener("input", () => (chosen = true));
-  /** The text that a form without text has hidden. */
-  let hiddenText = "";
+  schema.element.addEventListener("input", () => (chosen = true));
+  form.addEventListener("input", () => {
+    // Text is only the default. What was typed before any form was chosen is meant in the form that follows.
+    const isUndeclared = !chosen && textForm === "text" && form.value !== "null";
+    source ??= { form: isUndeclared ? form.value : textForm, text: readText() };
+    text.value = converted(source.text, source.form, form.value);
+    textForm = form.value;
+    chosen = true;
+  });
   text.addEventListener("input", () => {
-    if (form.value === "null" || form.value === "before") [form.value, hiddenText] = ["text", ""];
+    source = undefined;
+    if (form.value !== "null" && form.value !== "before") return;
+    chosen = Boolean(was && was.form !== "null");
+    if (was && chosen) setForm(was.form);
+    followTopic();
   });
   function changed() {
     schema.element.hidden = form.value !== "schema";
     /** @type {Record<string, string>} */
     const placeholders = { before: `The original ${bytes(was?.bytes ?? 0)}, too large to show`, null: "null" };
     text.placeholder = placeholders[form.value] ?? (label === "Value" ? "" : was ? "Empty" : "None");
-    if (form.value in placeholders) [hiddenText, text.value] = [text.value || hiddenText, ""];
-    else if (hiddenText) [text.value, hiddenText] = [hiddenText, ""];
   }
   const box = field(label, text);
   box.classList.add("with-form");
@@ -108,7 +126,7 @@ function partFields(label, topic, format, was) {
     /** What the user hasn't chosen follows the topic. @param {string} name @param {string} itsFormat */
     setTopic(name, itsFormat) {
       format = itsFormat;
-      if (!chosen) form.value = formOf(format) ?? (form.value === "schema" ? "schema" : "text");
+      followTopic();
       schema.setTopic(name, format);
     },
     async entered() {
@@ -242,7 +260,7 @@ export function sendRecord(topic, formats, was) {
         link(
           "topics",
           name,
-          { record: `${at.partition}:${at.offset}` },
+          { record: `${at.partition}:${at.offset}`, ...(name === topic && formats) },
           `partition ${at.partition}, offset ${at.offset}`,
         ),
         ".",

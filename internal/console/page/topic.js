@@ -2,7 +2,7 @@
 
 import { get, post, remove } from "./api.js";
 import { badge, button, facts, h, muted, patch } from "./dom.js";
-import { topicFormats } from "./fields.js";
+import { formatParams, topicFormats } from "./fields.js";
 import { bytes, count, duration, number } from "./format.js";
 import { dialog, field, input } from "./forms.js";
 import { groupTable } from "./groups.js";
@@ -20,6 +20,14 @@ import { topicBadges } from "./topics.js";
 /** @typedef {import("./topics.js").Topic & {list: import("./api.js").List<Partition>}} Topic */
 /** @typedef {{name: string, value: string, own: boolean, doc: string, fixed?: boolean}} Setting */
 
+/** @type {[tab: string, label: string][]} */
+const sections = [
+  ["", "Records"],
+  ["readers", "Consumers"],
+  ["partitions", "Partitions"],
+  ["settings", "Settings"],
+];
+
 /** @param {Page} page */
 export function show(page) {
   const topic = page.name ?? "";
@@ -31,12 +39,7 @@ export function show(page) {
   page.show(
     { title: topic, parent: "Topics", beside: summary, actions },
     problems,
-    tabs(page, [
-      ["", "Records"],
-      ["readers", "Consumers"],
-      ["partitions", "Partitions"],
-      ["settings", "Settings"],
-    ]),
+    tabs(page, sections, formatParams),
     tab === "readers"
       ? readers(page, topic)
       : tab === "partitions"
@@ -125,7 +128,7 @@ const partitionTable = (page, t) =>
     {
       label: "Partitions",
       key: (p) => String(p.partition),
-      open: (p) => href("topics", t.name, { partition: p.partition }),
+      open: (p) => href("topics", t.name, { partition: p.partition, ...page.pick(...formatParams) }),
       empty: "",
       columns: [
         { head: "Partition", look: "s", cell: (p) => p.partition },

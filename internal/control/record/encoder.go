@@ -91,6 +91,11 @@ type Encoded struct {
 	idHeader Header
 }
 
+// WithoutSchemaID returns the result for data that has no schema. It removes a header with the part's schema ID.
+func WithoutSchemaID(part serde.Part, data Data) Encoded {
+	return Encoded{Data: data, idHeader: Header{Key: part.HeaderKey()}}
+}
+
 // Headers returns a record's headers as they must be with the data. It doesn't change its argument.
 func (e Encoded) Headers(headers []Header) []Header {
 	if e.idHeader.Key == "" {
