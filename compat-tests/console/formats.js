@@ -125,7 +125,7 @@ export async function resendAsPlainJsonDropsTheHeaderOfTheId(open) {
   for (const [i, form] of ["JSON", "JSON with schema"].entries()) {
     await press(page, "Resend");
     await control(page, "Value as").selectOption({ label: form });
-    await fill(page, { Value: '{"text": "b"}' });
+    await fill(page, { Value: '{"text": "corrected"}' });
     await confirm(page, "Send");
     assert.equal((await recordAt("headed", i + 1)).headerCount, i + 1);
   }

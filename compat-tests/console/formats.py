@@ -49,9 +49,9 @@ def main(servers: str, registry: str) -> None:
         assert order.FromString(read(consumer, "linked", offset).value()) == order(id=7)
 
     plain, encoded = read(consumer, "headed", 1), read(consumer, "headed", 2)
-    assert json.loads(plain.value() or b"") == {"text": "b"} and plain.headers() == [("trace", b"t")]
+    assert json.loads(plain.value() or b"") == {"text": "corrected"} and plain.headers() == [("trace", b"t")]
     avro = AvroDeserializer(SchemaRegistryClient({"url": registry}))
-    assert avro(encoded.value(), context_of(encoded)) == {"text": "b"}
+    assert avro(encoded.value(), context_of(encoded)) == {"text": "corrected"}
 
     assert IntegerDeserializer()(read(consumer, "converted", 1).key()) == 16
     consumer.close()
