@@ -6,8 +6,14 @@ import "github.com/kbroker/kbroker/storage/batch"
 type Batcher struct {
 	maxBytes int
 	current  *batch.Builder
-	full     [][]byte
+	// reservedBytes is the size up to which current has memory.
+	reservedBytes int
+	full          [][]byte
 }
+
+// batcherGrowth is the factor by which a Batcher's buffer grows. The small steps of append would allocate five times a
+// batch's size, which would take most of the time of a reset that writes records.
+const batcherGrowth = 4
 
 // NewBatcher returns a Batcher for batches of up to maxBytes.
 func NewBatcher(maxBytes int) *Batcher {
@@ -19,6 +25,10 @@ func (b *Batcher) Add(r Record) {
 	if !hasSpace(b.current, r, b.maxBytes) {
 		b.full = append(b.full, b.current.Build())
 		b.current.Reset()
+	}
+	if needed := b.current.Size() + r.MaxBytes(); needed > b.reservedBytes {
+		b.reservedBytes = max(needed, min(batcherGrowth*b.reservedBytes, b.maxBytes))
+		b.current.Grow(b.reservedBytes - b.current.Size())
 	}
 	b.current.Append(r.TimestampMillis, r.Key, r.Value, r.Headers...)
 }

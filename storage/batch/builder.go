@@ -3,6 +3,7 @@ package batch
 import (
 	"encoding/binary"
 	"math"
+	"slices"
 )
 
 // Builder builds a batch record by record. It is used by the coordinators, for control batches, and in tests. The zero
@@ -88,6 +89,9 @@ func (b *Builder) Append(timestampMillis int64, key, value []byte, headers ...Re
 	b.h.NumRecords++
 	return b
 }
+
+// Grow reserves memory for further records of this size.
+func (b *Builder) Grow(sizeBytes int) { b.records = slices.Grow(b.records, sizeBytes) }
 
 // Len returns how many records were added.
 func (b *Builder) Len() int { return int(b.h.NumRecords) }
