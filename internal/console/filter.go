@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"slices"
 	"strings"
+	"unicode"
 
 	"github.com/kbroker/kbroker/internal/base/jsontext"
 	"github.com/kbroker/kbroker/internal/base/text"
@@ -14,8 +15,10 @@ import (
 // bytes.
 type searchTerm struct {
 	// forms are the variants of the text to search for: in lower case, with and without a space after each JSON colon.
-	forms  [][]byte
-	binary []byte
+	forms [][]byte
+	// characters has those of all forms.
+	characters string
+	binary     []byte
 }
 
 // newSearchTerm returns nil for an empty text, which matches everything.
@@ -35,6 +38,7 @@ func newSearchTerm(text string) *searchTerm {
 	slices.Sort(forms)
 	for _, form := range slices.Compact(forms) {
 		n.forms = append(n.forms, []byte(form))
+		n.characters += form
 	}
 	return n
 }
@@ -43,16 +47,25 @@ func (n *searchTerm) in(b []byte) bool {
 	if n == nil {
 		return true
 	}
-	if n.inBytes(b) {
+	if n.inBytes(b) || n.inText(b) {
 		return true
 	}
-	plain := jsontext.Unescape(b)
-	hasEscapes := len(plain) != len(b)
-	if n.inText(plain) || (hasEscapes && n.inText(b)) {
+
+	// Unescaping can only add a match that includes an escaped character. Most escapes have none that is sought.
+	var inUnnecessary, inNecessary bool
+	for r := range jsontext.EscapedRunes(b) {
+		switch {
+		case !strings.ContainsRune(n.characters, unicode.ToLower(r)):
+		case jsontext.NeedsEscape(r):
+			inNecessary = true
+		default:
+			inUnnecessary = true
+		}
+	}
+	if inUnnecessary && n.inText(jsontext.Unescape(b)) {
 		return true
 	}
-	shown := jsontext.UnescapeAll(b) // as a column shows its strings
-	return len(shown) != len(plain) && n.inText(shown)
+	return inNecessary && n.inText(jsontext.UnescapeAll(b)) // as a column shows its strings
 }
 
 func (n *searchTerm) inBytes(b []byte) bool { return n.binary != nil && bytes.Contains(b, n.binary) }

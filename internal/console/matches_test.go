@@ -1,8 +1,11 @@
 package console
 
 import (
+	"math"
+	"math/rand/v2"
 	"strings"
 	"testing"
+	"time"
 	"unicode/utf16"
 	"unicode/utf8"
 
@@ -79,4 +82,29 @@ func FuzzExcerpt(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestSearchTerm_matches_a_text_if_and_only_if_it_marks_something(t *testing.T) {
+	parts := []string{"a", "N", "ü", `"`, `\`, "\n", "/", `\n`, `\"`, `\\`, `\/`, `\u0041`, `\u00dc`, `\u0022`, `\u`, "😀",
+		`\ud83d\ude00`, `\ud83d`, "\xc3"}
+	rng := rand.New(rand.NewPCG(1, 2))
+	join := func(n int) (s string) {
+		for range n {
+			s += parts[rng.IntN(len(parts))]
+		}
+		return s
+	}
+	for range 50_000 {
+		search, data := join(1+rng.IntN(2)), []byte(join(rng.IntN(6)))
+		if term := newSearchTerm(search); term != nil && term.in(data) != (len(term.find(data)) > 0) {
+			t.Fatalf("searching %q in %q: in is %t, but find returns %v", search, data, term.in(data), term.find(data))
+		}
+	}
+}
+
+func TestAppendTimestamp_is_like_a_layout_with_milliseconds(t *testing.T) {
+	for _, millis := range []int64{-1, 0, 7, 1772375400120, 1772375400999, math.MinInt64, math.MaxInt64} {
+		want := time.UnixMilli(millis).UTC().Format("2006-01-02T15:04:05.000Z")
+		expect.Equal(t, "the timestamp", string(appendTimestamp(nil, millis)), want)
+	}
 }

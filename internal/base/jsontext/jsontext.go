@@ -5,6 +5,7 @@ package jsontext
 
 import (
 	"bytes"
+	"iter"
 	"strconv"
 	"strings"
 	"unicode"
@@ -45,7 +46,29 @@ func replaceEscapes(text []byte, escape func([]byte) (r rune, length int, ok boo
 // character and length.
 func UnnecessaryEscape(text []byte) (r rune, length int, ok bool) {
 	r, length, ok = Escape(text)
-	return r, length, ok && r >= ' ' && r != '"' && r != '\\'
+	return r, length, ok && !NeedsEscape(r)
+}
+
+// NeedsEscape reports whether a JSON string can have a character only as an escape.
+func NeedsEscape(r rune) bool { return r < ' ' || r == '"' || r == '\\' }
+
+// EscapedRunes iterates over the characters that UnescapeAll would put in place of escapes.
+func EscapedRunes(text []byte) iter.Seq[rune] {
+	return func(yield func(rune) bool) {
+		for rest := text; ; {
+			at := bytes.IndexByte(rest, '\\')
+			if at < 0 || at == len(rest)-1 {
+				return
+			}
+			r, length, ok := Escape(rest[at:])
+			if !ok {
+				length = len(`\u`)
+			} else if !yield(r) {
+				return
+			}
+			rest = rest[at+length:]
+		}
+	}
 }
 
 // Escape is like UnnecessaryEscape, for the escapes that UnescapeAll replaces.
