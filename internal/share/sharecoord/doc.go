@@ -27,4 +27,5 @@
 //
 // The topic isn't compacted. Instead, the coordinator periodically deletes (prunes) all records before the oldest
 // snapshot that is still needed. Idle share partitions get new snapshots, so that their old ones don't block pruning.
+// In a busy log, both happen after a number of records, so that its size doesn't depend on the rate.
 package sharecoord

@@ -14,18 +14,28 @@ const (
 	maxSnapshotsPerWrite = 2_000
 	// maintenanceIntervalMillis is the time until the next snapshot write if idle share partitions are left over.
 	maintenanceIntervalMillis = 1_000
+	// minBusyRecords is the least number of records after which a busy log is pruned, without waiting for PruneMillis.
+	minBusyRecords = 5_000
 )
 
 // scheduleMaintenance schedules a maintenance run after the log has grown.
 func (s *Shard) scheduleMaintenance(out *coord.Output) {
-	if !s.maintenance.Pending() {
+	switch {
+	case s.end-s.maintainedEnd > s.busyRecords():
+		s.timers.SetReal(s.maintenance, out.Real)
+	case !s.maintenance.Pending():
 		s.timers.SetReal(s.maintenance, out.Real+s.cfg.PruneMillis)
 	}
 }
 
+// busyRecords returns how many records count as much as the intervals of maintenance. That is more than a new snapshot
+// of every share partition takes, so a maintenance run doesn't cause the next one.
+func (s *Shard) busyRecords() int64 { return minBusyRecords + 2*int64(len(s.states)) }
+
 // runMaintenance prunes all records before the oldest snapshot that is still needed. The old snapshot of an idle share
 // partition would block pruning, so such partitions first get new snapshots if most of the log is obsolete.
 func (s *Shard) runMaintenance(out *coord.Output) {
+	s.maintainedEnd = s.end
 	s.removeMissingTopics(out)
 	var records []coord.Record
 	more := false
@@ -90,7 +100,7 @@ func (s *Shard) coldSnapshots(out *coord.Output) (records []coord.Record, more b
 	}
 	var found []idle
 	for k, st := range s.states {
-		if out.Wall-st.writtenWall >= s.cfg.ColdSnapshotMillis {
+		if out.Wall-st.writtenWall >= s.cfg.ColdSnapshotMillis || s.end-st.snapshotOffset > s.busyRecords() {
 			found = append(found, idle{k, st.snapshotOffset})
 		}
 	}

@@ -34,6 +34,8 @@ type Shard struct {
 	end         int64
 	timers      coord.Timers
 	maintenance *coord.Timer
+	// maintainedEnd is end as of the latest maintenance run.
+	maintainedEnd int64
 }
 
 // state is the in-memory state of a share partition.
