@@ -24,16 +24,14 @@ type cleaner struct {
 	log *slog.Logger
 	// settings returns the current settings.
 	settings func() cleanerSettings
-	// logs calls fn for each log that may be compacted.
-	logs func(fn func(*storage.Log))
+	// logs calls fn for each log that may be compacted, with replica.Partition.KeepsDeletions.
+	logs func(fn func(l *storage.Log, keepDeletions bool))
 	// find returns a partition's log, or nil if it must not be compacted, and replica.Partition.KeepsDeletions. An
 	// error means that the log's compaction has to be postponed.
 	find  func(context.Context, storage.TopicPartition) (l *storage.Log, keepDeletions bool, err error)
 	clock *clock.Clock
-	// budget limits the size of all logs. ignoresRatio is set while their dirty bytes exceed its free space: waiting for
-	// min.cleanable.dirty.ratio could then exhaust it.
-	budget       *diskBudget
-	ignoresRatio atomic.Bool
+	// budget knows how much room the logs have.
+	budget *diskBudget
 
 	// rate limits the combined I/O of all workers to log.cleaner.io.max.bytes.per.second.
 	rate   byterate.Limiter
@@ -117,13 +115,13 @@ func (c *cleaner) stats() CleanerStats {
 func newCleaner(n *Node) *cleaner {
 	c := &cleaner{log: n.log, clock: n.cfg.Clock, budget: n.disk, changed: make(chan struct{})}
 	c.settings = n.cleanerSettings
-	c.logs = func(fn func(*storage.Log)) {
+	c.logs = func(fn func(*storage.Log, bool)) {
 		if !n.mayLead() {
 			return
 		}
 		n.Partitions(func(p *replica.Partition) bool {
 			if l := p.Cleanable(); l != nil {
-				fn(l)
+				fn(l, p.KeepsDeletions())
 			}
 			return true
 		})
@@ -200,7 +198,7 @@ func (c *cleaner) work(ctx context.Context, i int, rounds *clock.Rounds) {
 			return
 		}
 		if i < s.threads {
-			if tp, ok := c.next(); ok {
+			if tp, ok := c.next(s); ok {
 				c.clean(ctx, s, tp)
 				worked = true
 				continue
@@ -234,7 +232,7 @@ func (c *cleaner) shouldExit(i, threads int) bool {
 }
 
 // next returns the next log to compact, if any.
-func (c *cleaner) next() (storage.TopicPartition, bool) {
+func (c *cleaner) next(s cleanerSettings) (storage.TopicPartition, bool) {
 	if c.pauses.active(time.Now()) {
 		return storage.TopicPartition{}, false
 	}
@@ -244,25 +242,24 @@ func (c *cleaner) next() (storage.TopicPartition, bool) {
 		return tp, true
 	}
 	now := c.clock.NowMillis()
-	states := map[*storage.Log]storage.CleanState{}
-	dirtiest, dirtyBytes := 0.0, int64(0)
-	c.logs(func(l *storage.Log) {
-		state, err := l.CleanState(now)
+	states := map[*storage.Log]cleanState{}
+	dirtiest := 0.0
+	c.logs(func(l *storage.Log, keepDeletions bool) {
+		state, err := cleanStateOf(l, now, keepDeletions, s)
 		if err != nil {
 			// Skip this log without reporting the error, because the log's readers get the same error.
 			return
 		}
 		states[l] = state
 		dirtiest = max(dirtiest, state.DirtyRatio())
-		dirtyBytes += state.CleanableBytes
 	})
-	limits := c.budget.limits
-	c.ignoresRatio.Store(limits.HasBudget() && dirtyBytes > limits.Free(c.budget.estimate()))
+	c.budget.recordDirtyBytes(states)
 
 	candidates := make([]cleanCandidate, 0, len(states))
 	for l, state := range states {
-		candidates = append(candidates, cleanCandidate{tp: l.Partition(), due: c.isDue(l, state), ratio: state.DirtyRatio(),
-			start: logStartOf(l)})
+		due := state.work(c.budget.pressureOn(l)) != cleanNothing
+		candidates = append(candidates,
+			cleanCandidate{tp: l.Partition(), due: due, ratio: state.DirtyRatio(), start: logStartOf(l)})
 	}
 	c.maxDirtyPPM.Store(int64(dirtiest * 1e6))
 	c.queue.plan(now, candidates)
@@ -270,13 +267,10 @@ func (c *cleaner) next() (storage.TopicPartition, bool) {
 	return c.queue.next()
 }
 
-// isDue reports whether a log in the given state needs compaction.
-func (c *cleaner) isDue(l *storage.Log, state storage.CleanState) bool {
-	cfg := l.Config()
-	if c.ignoresRatio.Load() {
-		cfg.MinCleanableRatio = 0
-	}
-	return state.Due(&cfg)
+func cleanStateOf(l *storage.Log, now int64, keepDeletions bool, s cleanerSettings) (cleanState, error) {
+	state, err := l.CleanState(now)
+	return cleanState{CleanState: state, minDirtyRatio: l.Config().MinCleanableRatio, keepDeletions: keepDeletions,
+		backingOff: now-state.CleanedMillis < max(s.backoff, minBackoff).Milliseconds()}, err
 }
 
 // due reports whether any log needs compaction at the given wall-clock time.
@@ -284,14 +278,15 @@ func (c *cleaner) due(wallMillis int64) (due bool) {
 	if c.pauses.active(time.Now()) {
 		return false
 	}
+	s := c.settings()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.logs(func(l *storage.Log) {
+	c.logs(func(l *storage.Log, keepDeletions bool) {
 		if due || c.queue.isPostponed(wallMillis, l.Partition(), logStartOf(l)) {
 			return
 		}
-		state, err := l.CleanState(wallMillis)
-		due = err == nil && c.isDue(l, state)
+		state, err := cleanStateOf(l, wallMillis, keepDeletions, s)
+		due = err == nil && state.work(c.budget.pressureOn(l)) != cleanNothing
 	})
 	return due
 }
@@ -322,25 +317,24 @@ func (c *cleaner) clean(ctx context.Context, s cleanerSettings, tp storage.Topic
 func (c *cleaner) cleanLog(ctx context.Context, s cleanerSettings, l *storage.Log, keepDeletions bool,
 ) (cleanOutcome, error) {
 	now := c.clock.NowMillis()
-	state, err := l.CleanState(now)
+	state, err := cleanStateOf(l, now, keepDeletions, s)
 	if err != nil {
 		return cleanFailed, err
 	}
-	if !c.isDue(l, state) {
+	work := state.work(c.budget.pressureOn(l))
+	if work == cleanNothing {
 		return cleanDone, nil
 	}
 	threads := int64(max(s.threads, 1))
 	began := time.Now()
-	r, err := l.Clean(storage.CleanRequest{
+	r, err := l.Clean(c.budget.limitCleaning(l, storage.CleanRequest{
 		NowMillis:     now,
 		KeepDeletions: keepDeletions,
+		OnlyExpired:   work == cleanExpired,
 		Keys:          storage.NewOffsetMap(s.dedupeBytes/threads, s.loadFactor),
 		BufferBytes:   s.bufferBytes / int(threads) / 2,
-		MergeBytes:    c.budget.limits.MergeBytes(),
-		ShortOfSpace:  c.budget.aboveSoft,
-		CopiedBytes:   &c.budget.cleanerBytes,
 		Throttle:      func(n int) (bool, error) { return throttleCleaning(ctx, &c.rate, n) },
-	})
+	}))
 	c.read.Add(r.MapBytesRead + r.BytesRead)
 	c.written.Add(r.BytesWritten)
 	switch {

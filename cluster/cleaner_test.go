@@ -287,9 +287,9 @@ func TestCleaner_COMPACT_15_many_partitions_are_cleaned_in_turn(t *testing.T) {
 	c.clock = clock.New()
 	c.changed = make(chan struct{})
 	c.budget = &diskBudget{estimate: func() int64 { return 0 }}
-	c.logs = func(fn func(*storage.Log)) {
+	c.logs = func(fn func(*storage.Log, bool)) {
 		for _, l := range logs {
-			fn(l)
+			fn(l, false)
 		}
 	}
 	hot := logs[storage.TopicPartition{Topic: "t", Partition: 7}]
@@ -300,7 +300,7 @@ func TestCleaner_COMPACT_15_many_partitions_are_cleaned_in_turn(t *testing.T) {
 	seen := map[storage.TopicPartition]int{}
 	for turn := range 90 {
 		write(hot, 100)
-		tp, ok := c.next()
+		tp, ok := c.next(cleanerSettings{})
 		if !ok {
 			t.Fatalf("log that is due in turn %d: got none, want one", turn)
 		}

@@ -2,24 +2,18 @@ package cluster
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"math"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/kbroker/kbroker/cluster/diskbudget"
 	"github.com/kbroker/kbroker/cluster/quorum"
-	"github.com/kbroker/kbroker/cluster/replica"
-	"github.com/kbroker/kbroker/internal/base/wake"
-	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/dirs"
 	"github.com/kbroker/kbroker/storage/vfs"
 )
 
-// This file is the shell around package diskbudget: it admits appends, and executes the plans of a diskbudget.Monitor.
-// It serves the memory budget of an in-memory node too.
+// This file executes the plans of a diskbudget.Monitor. With disk_admission.go and disk_room.go, it is the shell around
+// package diskbudget. It serves the memory budget of an in-memory node too.
 
 const (
 	// diskInterval is the interval of periodic disk checks, and the backoff after a check that could free no space.
@@ -27,109 +21,6 @@ const (
 	// minFreeSpaceInterval is the minimum interval between two attempts to free space.
 	minFreeSpaceInterval = 50 * time.Millisecond
 )
-
-var errBudgetExhausted = errors.New("the disk budget is exhausted")
-
-// diskBudget is what appends and monitorDiskUsage share. It decides whether records may be appended, and counts
-// rejected writes. It implements replica.DiskSpace, and is safe for concurrent use.
-type diskBudget struct {
-	limits diskbudget.Limits
-	// estimate returns the size of the logs cheaply enough for each append, and measure returns it exactly.
-	estimate, measure func() int64
-	// checkRequested wakes monitorDiskUsage, unless that is pausing. grown wakes it in any case, because
-	// Limits.CheckBytes have been appended. The capacity of both is 1.
-	checkRequested, grown chan struct{}
-	// appendedBytes counts toward the next signal on grown.
-	appendedBytes atomic.Int64
-	// cleanerBytes is the size of the cleaner's copies. In memory they use the headroom, not the budget for appends.
-	cleanerBytes atomic.Int64
-
-	// rejectedWrites and fileSystemFull are the next diskbudget.Measurement's fields of those names.
-	rejectedWrites atomic.Int64
-	fileSystemFull atomic.Bool
-
-	// exhausted is the latest diskbudget.State.Exhausted, which covers the first checkedRejections of the rejectedWrites.
-	exhausted         atomic.Bool
-	checkedRejections atomic.Int64
-	// earlyDroppedBytes counts the bytes that were deleted before their retention expired.
-	earlyDroppedBytes atomic.Int64
-}
-
-func newDiskBudget(n *Node) *diskBudget {
-	d := &diskBudget{checkRequested: make(chan struct{}, 1), grown: make(chan struct{}, 1)}
-	if cfg := &n.cfg; cfg.MemoryUsed != nil {
-		d.limits = diskbudget.NewMemoryLimits(cfg.MemoryBudget)
-		d.estimate, d.measure = n.MemoryUsed, n.MemoryUsed
-	} else {
-		d.limits = diskbudget.NewLimits(cfg.DiskBudget, cfg.DiskSoftBytes, cfg.TieredStore != nil)
-		d.estimate, d.measure = cfg.Manager.Usage().Bytes, cfg.Manager.DiskBytes
-	}
-	return d
-}
-
-// Admit returns ErrNoSpace, or in memory ErrMemoryBudget, if an append would exceed the budget. Clients can't use the
-// coordinators' reserve.
-func (d *diskBudget) Admit(origin storage.Origin, bytes int) error {
-	if !d.limits.HasBudget() {
-		return nil
-	}
-	limit := d.limits.Hard
-	if origin == storage.OriginClient {
-		limit = d.limits.ForClients()
-	}
-	if d.limits.InMemory {
-		limit += d.cleanerBytes.Load()
-	}
-
-	used := d.estimate() + int64(bytes)
-	if used > limit {
-		return d.reject()
-	}
-	if used > d.limits.Evict {
-		d.requestCheck()
-	}
-	if d.appendedBytes.Add(int64(bytes)) > d.limits.CheckBytes() {
-		d.appendedBytes.Store(0)
-		wake.Signal(d.grown)
-	}
-	return nil
-}
-
-func (d *diskBudget) reject() error {
-	// Count the rejection before waking monitorDiskUsage, which reads this counter.
-	d.rejectedWrites.Add(1)
-	d.requestCheck()
-	if d.limits.InMemory {
-		return fmt.Errorf("%w (%d bytes)", storage.ErrMemoryBudget, d.limits.Budget())
-	}
-	return fmt.Errorf("%w: %w (%d bytes)", storage.ErrNoSpace, errBudgetExhausted, d.limits.Budget())
-}
-
-// isExhausted reports whether a write was rejected, and no check has found space since.
-func (d *diskBudget) isExhausted() bool {
-	return d.rejectedWrites.Load() != d.checkedRejections.Load() || d.exhausted.Load()
-}
-
-// aboveSoft reports whether space has to be freed without waiting for the usual intervals and delays.
-func (d *diskBudget) aboveSoft() bool { return d.limits.AboveSoft(d.estimate()) }
-
-// RecordNoSpace records that a write failed because the file system is full.
-func (d *diskBudget) RecordNoSpace(err error) {
-	if errors.Is(err, errBudgetExhausted) {
-		return // Admit has counted it
-	}
-	d.rejectedWrites.Add(1)
-	d.fileSystemFull.Store(true)
-	d.requestCheck()
-}
-
-// requestCheck triggers an immediate disk usage check.
-func (d *diskBudget) requestCheck() {
-	if len(d.checkRequested) > 0 {
-		return
-	}
-	wake.Signal(d.checkRequested)
-}
 
 // DiskStats is the disk usage of this node's logs.
 type DiskStats struct {
@@ -184,11 +75,10 @@ func (n *Node) ShortOfSpace() bool {
 	return n.disk.isExhausted() || n.disk.limits.NearlyUsed(n.disk.measure()) || n.fileSystemNearlyFull()
 }
 
-// monitorDiskUsage keeps the logs within the budget, and frees as much space as possible if a file system is full. It
-// runs until ctx is done.
+// monitorDiskUsage keeps the logs within the budget and their file systems. It runs until ctx is done.
 func (n *Node) monitorDiskUsage(ctx context.Context) {
 	monitor := diskbudget.NewMonitor(n.disk.limits)
-	timer := time.NewTimer(math.MaxInt64) // without a budget, only a rejected write triggers a check
+	timer := time.NewTimer(math.MaxInt64) // without a budget, appends and retention trigger the checks
 	defer timer.Stop()
 	defer n.logLastRejections(monitor)
 
@@ -226,11 +116,13 @@ func (n *Node) checkDisk(ctx context.Context, monitor *diskbudget.Monitor) (back
 	before := monitor.State()
 	found := diskbudget.Measurement{
 		FileSystemFull: n.disk.fileSystemFull.Swap(false),
-		UsedBytes:      n.disk.measure(),
+		UsedBytes:      n.measureRooms(ctx),
 		RejectedWrites: n.disk.rejectedWrites.Load(),
 	}
-	n.rollForBudget(ctx, found.UsedBytes)
-	outcome := n.executeDiskPlan(ctx, monitor.StartCheck(found), found.UsedBytes)
+	short := n.disk.shortDirectories()
+	found.DirectoryShort = len(short) > 0
+	n.rollForRoom(ctx, found.UsedBytes)
+	outcome := n.executeDiskPlan(ctx, monitor.StartCheck(found), short, found.UsedBytes)
 	backOff = monitor.FinishCheck(outcome, n.fileSystemNearlyFull)
 	state := monitor.State()
 
@@ -242,8 +134,7 @@ func (n *Node) checkDisk(ctx context.Context, monitor *diskbudget.Monitor) (back
 	if state.Exhausted != before.Exhausted {
 		n.logSpace(state, found, outcome.UsedBytes)
 	}
-	n.disk.exhausted.Store(state.Exhausted)
-	n.disk.checkedRejections.Store(found.RejectedWrites)
+	n.disk.recordCheck(state, found.RejectedWrites)
 	return backOff
 }
 
@@ -272,43 +163,33 @@ func (n *Node) logSpace(state diskbudget.State, found diskbudget.Measurement, us
 	}
 }
 
-// rollForBudget rolls the active segments that are large beside the free space. It leaves tiered partitions to
-// evictTiered.
-func (n *Node) rollForBudget(ctx context.Context, usedBytes int64) {
-	if !n.disk.limits.MayNeedRolls(usedBytes) {
-		return
-	}
-	var active []diskbudget.ActiveSegment[*replica.Partition]
-	n.eachOpen(ctx, func(p *replica.Partition) {
-		if l := p.OpenedLog(); p.RemoteLog() == nil && l.Err() == nil {
-			active = append(active, diskbudget.ActiveSegment[*replica.Partition]{Log: p, Bytes: l.ActiveBytes()})
-		}
-	})
-
-	now := n.cfg.Clock.NowMillis()
-	for _, s := range diskbudget.ChooseRolls(active, n.disk.limits.Free(usedBytes)) {
-		if l := s.Log.OpenedLog(); l != nil && ctx.Err() == nil {
-			s.Log.RollEarly(l, now, diskbudget.MinRollBytes)
-		}
-	}
-}
-
-// executeDiskPlan frees space. usedBytes is the size of the logs for which the plan was made.
-func (n *Node) executeDiskPlan(ctx context.Context, plan diskbudget.Plan, usedBytes int64) diskbudget.Outcome {
-	var evicted, uploading int64
+// executeDiskPlan frees space. short has the bytes that data directories lack, and usedBytes is the size of the logs
+// for which the plan was made.
+func (n *Node) executeDiskPlan(ctx context.Context, plan diskbudget.Plan, short map[*room]int64,
+	usedBytes int64) diskbudget.Outcome {
+	var all eviction
 	switch {
 	case plan.EvictAll:
-		evicted = n.evictAllTiered(ctx)
+		all.bytes = n.evictAllTiered(ctx)
 	case plan.EvictBytes > 0:
-		evicted, uploading = n.evictTiered(ctx, plan.EvictBytes, n.disk.limits.Evict)
+		all = n.evictTiered(ctx, &room{}, plan.EvictBytes)
+	}
+	outcome := diskbudget.Outcome{UsedBytes: usedBytes, Freed: all.bytes > 0, UploadingBytes: all.uploadingBytes}
+
+	for dir, missingBytes := range short {
+		if missingBytes -= all.bytes; missingBytes > 0 && !plan.EvictAll {
+			e := n.evictTiered(ctx, dir, missingBytes)
+			outcome.Freed = outcome.Freed || e.bytes > 0
+			outcome.UploadingBytes += e.uploadingBytes
+		}
 	}
 
-	deleted := false
 	if plan.FreeSpace {
-		deleted = n.freeDiskSpace(ctx, usedBytes, uploading)
-		usedBytes = n.disk.measure()
+		deleted := n.freeDiskSpace(ctx, plan, usedBytes, all.uploadingBytes+all.activeBytes)
+		outcome.Freed = outcome.Freed || deleted
+		outcome.UsedBytes = n.disk.measure()
 	}
-	return diskbudget.Outcome{UsedBytes: usedBytes, Freed: deleted || evicted > 0, UploadingBytes: uploading}
+	return outcome
 }
 
 // fileSystemNearlyFull reports whether a data directory's file system is nearly full. It doesn't detect file system
@@ -320,7 +201,7 @@ func (n *Node) fileSystemNearlyFull() bool {
 			return true
 		}
 	}
-	return n.outOfInodes()
+	return n.outOfInodes() || n.disk.nearsCleanersRoom()
 }
 
 // outOfInodes reports whether a data directory's file system can't create files, even if it has free bytes.
@@ -336,8 +217,13 @@ func (n *Node) outOfInodes() bool {
 //
 // freeDiskSpace reports whether anything was deleted. The caller can't tell that from the total size, since more may
 // have been written meanwhile.
-func (n *Node) freeDiskSpace(ctx context.Context, usedBefore, uploadingBytes int64) (freed bool) {
-	n.removeDeletedNow() // first, because retention waits for the controller and for syncs
+func (n *Node) freeDiskSpace(ctx context.Context, plan diskbudget.Plan, usedBefore, uploadingBytes int64) (freed bool) {
+	// This comes first, because retention waits for the controller and for syncs.
+	if plan.KeepSetAside {
+		n.removeDeletedNow()
+	} else {
+		n.removeDeleted(math.MaxInt64)
+	}
 	n.cleaner.wake()
 	expired := n.applyRetentionForSpace(ctx)
 	n.removeDeletedNow()
@@ -353,5 +239,5 @@ func (n *Node) freeDiskSpace(ctx context.Context, usedBefore, uploadingBytes int
 	return expired || droppedEarly || used < usedBefore
 }
 
-// removeDeletedNow removes the files of deleted logs without waiting for file.delete.delay.ms.
-func (n *Node) removeDeletedNow() { n.removeDeleted(math.MaxInt64) }
+// removeDeletedNow removes the files of deleted logs and segments without waiting for file.delete.delay.ms.
+func (n *Node) removeDeletedNow() { n.logRemoval(n.cfg.Manager.RemoveDeletedNow()) }

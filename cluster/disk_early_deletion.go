@@ -15,13 +15,6 @@ import (
 	"github.com/kbroker/kbroker/storage"
 )
 
-const (
-	// An active segment that is larger than max(softLimit/earlyRollDivisor, minEarlyRoll) is rolled, so that it can be
-	// deleted.
-	earlyRollDivisor = 64
-	minEarlyRoll     = 1 << 20
-)
-
 // usesDefaultRetention reports whether a topic uses the broker's default retention, so that its records may be deleted
 // early. That isn't the case for internal topics and for topics that override retention.ms or retention.bytes. Callers
 // must exclude topics whose cleanup.policy doesn't include delete.
@@ -80,7 +73,7 @@ func (c *earlyCandidate) dropSelected(now, below int64) (more bool) {
 		c.dropped.bytes += bytes
 		c.p.OldestDeleted()
 		// Remove the files now, because the next segment may wait long for the object store.
-		err = errors.Join(err, c.l.RemoveDeleted(math.MaxInt64))
+		err = errors.Join(err, c.l.RemoveDeletedSegments())
 	}
 
 	if err != nil && !errors.Is(err, storage.ErrClosed) {
@@ -104,29 +97,11 @@ func (h *earlyHeap) Pop() any {
 	return x
 }
 
-// earlyRollBytes returns the size at which an active segment is rolled early. limit is the allowed size of all logs.
-func earlyRollBytes(limit int64) int64 { return max(limit/earlyRollDivisor, minEarlyRoll) }
-
 // mayDeleteEarly reports whether a partition's records may be deleted before they expire. For a tiered partition,
 // evictTiered frees the space without losing records.
 func (n *Node) mayDeleteEarly(p *replica.Partition, l *storage.Log) bool {
 	return n.cfg.DeletesEarly && n.disk.limits.HasBudget() && l.Config().Delete && p.RemoteLog() == nil &&
 		usesDefaultRetention(n.latest.Load(), p.Name().Topic)
-}
-
-// rollForDeletion keeps the segments small that will be deleted within a disk budget. rollForBudget alone lets one
-// reach a fifth of the budget. That much could stay after it has expired, or be deleted early although it hasn't.
-func (n *Node) rollForDeletion(p *replica.Partition, now int64) {
-	l, limits := p.OpenedLog(), n.disk.limits
-	if !limits.HasBudget() || limits.InMemory || p.RemoteLog() != nil || l.Err() != nil {
-		return
-	}
-
-	cfg := l.Config()
-	expires := cfg.Delete && (cfg.RetentionMillis >= 0 || cfg.RetentionBytes >= 0)
-	if expires || n.mayDeleteEarly(p, l) {
-		p.RollEarly(l, now, earlyRollBytes(limits.Soft))
-	}
 }
 
 // earlyDrops counts what was deleted early from one topic.

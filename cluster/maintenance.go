@@ -88,10 +88,14 @@ func (n *Node) maintain(ctx context.Context, started func()) {
 // removeDeleted removes the files of deleted logs that are due at the given time, and reports whether it has succeeded.
 func (n *Node) removeDeleted(nowMillis int64) bool {
 	err := n.cfg.Manager.RemoveDeleted(nowMillis)
+	n.logRemoval(err)
+	return err == nil
+}
+
+func (n *Node) logRemoval(err error) {
 	if err != nil && !vfs.Unavailable(err) {
 		n.log.Error("cannot remove the files of deleted logs", "error", err)
 	}
-	return err == nil
 }
 
 // task is a periodic task. The interval is measured from the end of the previous run.

@@ -82,10 +82,11 @@ func (n *Node) CompactTopic(ctx context.Context, topic string) (removed RemovedR
 			return err
 		}
 		for {
-			r, err := l.Clean(storage.CleanRequest{NowMillis: now, Keys: storage.NewOffsetMap(s.dedupeBytes, s.loadFactor),
-				BufferBytes: s.bufferBytes / 2, KeepDeletions: p.KeepsDeletions(),
-				MergeBytes: n.disk.limits.MergeBytes(), ShortOfSpace: n.disk.aboveSoft,
-				Throttle: func(int) (bool, error) { return false, ctx.Err() }})
+			r, err := l.Clean(n.disk.limitCleaning(l, storage.CleanRequest{
+				NowMillis: now, KeepDeletions: p.KeepsDeletions(),
+				Keys: storage.NewOffsetMap(s.dedupeBytes, s.loadFactor), BufferBytes: s.bufferBytes / 2,
+				Throttle: func(int) (bool, error) { return false, ctx.Err() },
+			}))
 			if err != nil {
 				return err
 			}

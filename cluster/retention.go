@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"math"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -34,6 +33,7 @@ func (n *Node) runRetention(ctx context.Context, rounds *clock.Rounds, retry <-c
 			shortened := n.applyRetention(ctx, everyPartition)
 			awaitFollowerStarts(ctx, shortened)
 			rounds.EndRound(len(shortened) > 0)
+			n.disk.requestCheck() // other programs may have filled a file system
 		case <-retry:
 			n.applyRetention(ctx, isRetentionRefused)
 		}
@@ -69,7 +69,6 @@ func (n *Node) applyRetentionForSpace(ctx context.Context) bool {
 	jobs.SetLimit(urgentRetentionJobs)
 	n.eachOpen(ctx, func(p *replica.Partition) {
 		if !p.RetentionDue(now) {
-			n.rollForDeletion(p, now)
 			return
 		}
 		l := p.OpenedLog()
@@ -77,7 +76,7 @@ func (n *Node) applyRetentionForSpace(ctx context.Context) bool {
 			if n.retain(p, now) {
 				shortened.Store(true)
 			}
-			return l.RemoveDeleted(math.MaxInt64)
+			return l.RemoveDeletedSegments()
 		})
 	})
 	_ = jobs.Wait() // the next removeDeleted tries again, and reports an error
@@ -90,7 +89,6 @@ func (n *Node) retain(p *replica.Partition, now int64) bool {
 	if segments > 0 {
 		n.cfg.Clock.RecordDue(clock.Due{SegmentsDeleted: segments})
 	}
-	n.rollForDeletion(p, now)
 	return segments > 0
 }
 

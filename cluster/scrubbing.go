@@ -31,8 +31,8 @@ var ErrBrokerDown = errors.New("it is down or doesn't respond")
 
 // scrubCall is a request to another broker's scrubber. With Read, the response is a storage.IntactRecords. With
 // Compare or Sum, it is a storage.Fingerprints, with Step a scrub.Progress, and with Offer a scrub.OfferProgress.
-// With Deletions, it lists each StuckDeletion, and with TxnWaits each replica.TxnWait. Otherwise it lists damaged
-// replicas.
+// With Deletions, it lists each StuckDeletion, and with TxnWaits each replica.TxnWait. With LargestTopic, it is one.
+// Otherwise it lists damaged replicas.
 type scrubCall struct {
 	Read    *intactRead  `json:"read,omitempty"`
 	Compare *intactRead  `json:"compare,omitempty"`
@@ -40,8 +40,9 @@ type scrubCall struct {
 	Step    *scrub.Step  `json:"step,omitempty"`
 	Offer   *scrub.Offer `json:"offer,omitempty"`
 
-	Deletions bool `json:"deletions,omitempty"`
-	TxnWaits  bool `json:"txnWaits,omitempty"`
+	Deletions    bool `json:"deletions,omitempty"`
+	TxnWaits     bool `json:"txnWaits,omitempty"`
+	LargestTopic bool `json:"largestTopic,omitempty"`
 }
 
 type intactRead struct {
@@ -56,7 +57,8 @@ type intactRead struct {
 func (n *Node) newScrubber() *scrub.Scrubber {
 	return scrub.New(scrub.Config{
 		Rate: n.cfg.ScrubRate, Sources: n.repairSources, Behind: n.replicasBehind, NowMillis: n.cfg.Clock.NowMillis,
-		Peers: n.comparisonPeers, Logger: n.log, ChangeLosses: n.changeLosses, StopsOnLoss: n.stopsOnLoss,
+		Peers: n.comparisonPeers, OutOfSync: n.isOutOfSync,
+		Logger: n.log, ChangeLosses: n.changeLosses, StopsOnLoss: n.stopsOnLoss,
 		Space: n.spaceFor, MeasureSpace: func() { n.cfg.Manager.DiskBytes() }, FS: n.cfg.FS, Dir: n.cfg.MetadataDir,
 		Replicas: func(yield func(scrub.Replica) bool) {
 			n.Partitions(func(p *replica.Partition) bool { return yield(p) })
@@ -114,13 +116,14 @@ func (n *Node) comparisonPeers(r scrub.Replica) (peers []scrub.Peer, err error) 
 		return nil, err
 	}
 	self := slices.Index(info.ISR, n.cfg.NodeID)
-	if self < 0 || len(info.ISR) == 1 || r.Stopped() {
+	others := slices.Concat(info.ISR[self+1:], info.ISR[:max(self, 0)])
+	if len(others) == 0 || r.Stopped() {
 		return nil, scrub.ErrNotInSync
 	}
 	read := func(wanted storage.OffsetRange) *intactRead {
 		return &intactRead{Topic: tp.Topic, TopicID: p.TopicID(), Partition: tp.Partition, Offsets: wanted}
 	}
-	for _, id := range slices.Concat(info.ISR[self+1:], info.ISR[:self]) {
+	for _, id := range others {
 		peers = append(peers, scrub.Peer{Name: fmt.Sprintf("broker %d", id),
 			Fingerprints: func(ctx context.Context, wanted storage.OffsetRange) (storage.Fingerprints, error) {
 				return callScrubber[storage.Fingerprints](ctx, n, id, scrubCall{Compare: read(wanted)})
@@ -130,6 +133,11 @@ func (n *Node) comparisonPeers(r scrub.Replica) (peers []scrub.Peer, err error) 
 			}})
 	}
 	return peers, nil
+}
+
+func (n *Node) isOutOfSync(r scrub.Replica) bool {
+	info := n.latest.Load().Partition(r.Name().Topic, r.Name().Partition)
+	return info != nil && !slices.Contains(info.ISR, n.cfg.NodeID)
 }
 
 // replicasBehind returns the partitions that are assigned to this broker, but aren't in sync or aren't online here.
@@ -213,6 +221,8 @@ func (n *Node) serveScrubCall(call scrubCall) (any, error) {
 		return n.refusals.list(), nil
 	case call.TxnWaits:
 		return n.ownTxnWaits(), nil
+	case call.LargestTopic:
+		return n.ownLargestTopic(), nil
 	}
 	damaged, _ := n.scrubber.Damaged()
 	return damaged, nil

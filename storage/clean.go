@@ -20,6 +20,8 @@ type CleanRequest struct {
 	NowMillis int64
 	// KeepDeletions retains tombstones and transaction markers beyond their delete horizon.
 	KeepDeletions bool
+	// OnlyExpired leaves the dirty section alone, and compacts the clean one if CleanState.HasExpired.
+	OnlyExpired bool
 	// Keys is the offset map to use. Nothing else may use the map while Clean runs.
 	Keys *OffsetMap
 	// BufferBytes is the size of the read buffer and of the write buffer. If it is 0, a default size is used.
@@ -71,6 +73,7 @@ func (l *Log) Clean(r CleanRequest) (CleanResult, error) {
 	ended := make(chan struct{})
 	defer close(ended)
 	l.cleaning.Store(&ended)
+	l.cleanedMillis.Store(r.NowMillis)
 	if l.Moving() {
 		return CleanResult{}, fmt.Errorf("%w: %v is being moved to another data directory", ErrCleaningAborted, l.tp)
 	}
@@ -83,7 +86,8 @@ func (l *Log) Clean(r CleanRequest) (CleanResult, error) {
 	if err := l.SyncClosed(); err != nil {
 		return CleanResult{}, err
 	}
-	c := cleaning{log: l, now: r.NowMillis, throttle: r.Throttle, shortOfSpace: r.ShortOfSpace}
+	c := cleaning{log: l, now: r.NowMillis, throttle: r.Throttle, shortOfSpace: r.ShortOfSpace,
+		onlyExpired: r.OnlyExpired}
 	c.allCopied = cmp.Or(r.CopiedBytes, new(atomic.Int64))
 	defer c.setCopied(0)
 	c.cfg = l.cfg.Load()
@@ -92,7 +96,8 @@ func (l *Log) Clean(r CleanRequest) (CleanResult, error) {
 	c.reader.size = max(size, minCleanBuffer)
 	c.out = make([]byte, 0, c.reader.size)
 	c.reader.throttle = c.beforeIO
-	c.filter = recordFilter{cfg: c.cfg, now: r.NowMillis, keys: r.Keys, keepDeletions: r.KeepDeletions}
+	c.filter = recordFilter{cfg: c.cfg, now: r.NowMillis, keys: r.Keys, keepDeletions: r.KeepDeletions,
+		nextExpiryMillis: math.MaxInt64}
 	err := c.run()
 	c.result.RecordsRead, c.result.RecordsKept = c.filter.recordsRead, c.filter.recordsKept
 	c.result.Keys = r.Keys.n
@@ -127,9 +132,10 @@ type cleaning struct {
 	result     CleanResult
 	reading    *segment // the segment that was acquired last
 
-	// mergeBytes limits the size of a group of segments, and shortOfSpace is that of the request.
+	// mergeBytes limits the size of a group of segments. shortOfSpace and onlyExpired are those of the request.
 	mergeBytes   int64
 	shortOfSpace func() bool
+	onlyExpired  bool
 	// copied is this run's part of allCopied, which is the request's CopiedBytes.
 	copied    int64
 	allCopied *atomic.Int64
@@ -195,7 +201,11 @@ func (c *cleaning) run() error {
 	}
 	from, to := state.FirstDirty, state.FirstUncleanable
 	c.result.FirstDirty, c.result.CleanedTo = from, from
-	if from >= to {
+	hasWork := from < to
+	if c.onlyExpired {
+		hasWork = state.HasExpired
+	}
+	if !hasWork {
 		return nil
 	}
 	// A record may only be removed once the record that replaces it, or the marker that aborts it, is durable. Such a
@@ -204,12 +214,12 @@ func (c *cleaning) run() error {
 	if err := l.Sync(); err != nil {
 		return err
 	}
-	reached, err := c.buildMap(v, from, to)
-	if err != nil {
-		return err
-	}
-	if reached <= from {
-		return nil
+	reached := from
+	c.filter.keys.Reset(from)
+	if !c.onlyExpired {
+		if reached, err = c.buildMap(v, from, to); err != nil || reached <= from {
+			return err
+		}
 	}
 	l.compactionReach.Store(max(reached, l.compactionReach.Load()))
 	c.filter.from, c.filter.to = from, reached
@@ -242,7 +252,7 @@ func (c *cleaning) run() error {
 		}
 		first += n
 		if c.shortOfSpace != nil && c.shortOfSpace() { // the next group's copy needs the space
-			if err := l.RemoveDeleted(math.MaxInt64); err != nil {
+			if err := l.RemoveDeletedSegments(); err != nil {
 				return err
 			}
 		}
@@ -254,6 +264,7 @@ func (c *cleaning) run() error {
 		return err
 	}
 	c.result.CleanedTo = reached
+	l.nextExpiryMillis.Store(c.filter.nextExpiryMillis)
 	return nil
 }
 
@@ -278,7 +289,6 @@ func (c *cleaning) setCleanedOffset(offset int64) error {
 // buildMap adds the keys of the records in the offset range [from, to) to the offset map. It returns the offset of the
 // first record that didn't fit into the map, or the end of the range if all did.
 func (c *cleaning) buildMap(v *view, from, to int64) (reached int64, err error) {
-	c.filter.keys.Reset(from)
 	var txns cleanedTxns
 	for i := v.floor(from); i < len(v.segments) && v.segments[i].base < to; i++ {
 		s := v.segments[i]

@@ -35,6 +35,9 @@ type recordFilter struct {
 	lastMarkerDropped int64
 	// deletionsRemovedBelow is the end of the last batch from which a marker or a tombstone was removed.
 	deletionsRemovedBelow int64
+	// nextExpiryMillis is the earliest time at which another compaction could remove a retained tombstone or marker, or
+	// give a marker its delete horizon.
+	nextExpiryMillis int64
 }
 
 // lastBatch identifies the last batch of an active producer by its last offset. The offset is -1 if the log has only
@@ -97,8 +100,17 @@ func (f *recordFilter) apply(b []byte, h *batch.Header, last bool) ([]byte, erro
 
 // mayRemoveDeletions reports whether the tombstones or the marker of a batch with that delete horizon have expired.
 func (f *recordFilter) mayRemoveDeletions(h *batch.Header, horizon int64) bool {
-	return horizon <= f.now && !f.keepDeletions && !f.endsLog(h)
+	if f.endsLog(h) {
+		return false
+	}
+	expired := horizon <= f.now && !f.keepDeletions
+	if !expired {
+		f.expiresAt(horizon)
+	}
+	return expired
 }
+
+func (f *recordFilter) expiresAt(millis int64) { f.nextExpiryMillis = min(f.nextExpiryMillis, millis) }
 
 // endsLog reports whether consumers may find no batch after h. Such a batch keeps its last record, because some clients
 // never reach the end of a log that ends without one.
@@ -125,6 +137,9 @@ func (f *recordFilter) isLast(h *batch.Header) bool {
 func (f *recordFilter) emptyBatch(b []byte, h *batch.Header, keep bool) ([]byte, error) {
 	switch {
 	case !keep:
+		if h.IsTransactional() && !h.IsControl() {
+			f.expiresAt(f.now) // its marker may have become discardable
+		}
 		return nil, nil
 	case h.NumRecords == 0:
 		return b, nil
@@ -217,6 +232,7 @@ func (f *recordFilter) rewrite(b []byte, h *batch.Header, last, setHorizon bool)
 	}
 	if setHorizon {
 		w.BaseTimestamp = f.now + min(f.cfg.DeleteRetentionMillis, maxDeleteHorizon-f.now)
+		f.expiresAt(w.BaseTimestamp)
 	}
 	w.Records = f.encodeRetained(records, inPlace && !setHorizon, h.BaseTimestamp-w.BaseTimestamp)
 	out, err := batch.AppendRewritten(f.out[:0], *h, w)

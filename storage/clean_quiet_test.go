@@ -21,7 +21,7 @@ func (l *cleanLog) compactIfDue(afterMillis int64) bool {
 	l.now += afterMillis
 	state, err := l.CleanState(l.now)
 	testkit.Check(l.t, err)
-	due := state.Due(new(l.Config()))
+	due := state.Due(l.Config().MinCleanableRatio)
 	if due {
 		l.compact()
 	}

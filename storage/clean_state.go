@@ -14,6 +14,12 @@ type CleanState struct {
 	OverdueMillis int64
 	// RollDue means that the active segment has exceeded max.compaction.lag.ms, so that Clean starts by rolling it.
 	RollDue bool
+	// RolledEarly means that the dirty segments would still be the active one, had they not been rolled early.
+	RolledEarly bool
+	// HasExpired means that the clean section may have tombstones or markers that a compaction would now remove.
+	HasExpired bool
+	// CleanedMillis is when the latest compaction of this process began, or 0.
+	CleanedMillis int64
 }
 
 // DirtyRatio returns the fraction of dirty bytes, from 0 to 1, which is compared with min.cleanable.dirty.ratio.
@@ -25,11 +31,11 @@ func (s CleanState) DirtyRatio() float64 {
 }
 
 // Due reports whether the log should be cleaned now (rule COMPACT-03 in kafka-rules.md).
-func (s CleanState) Due(cfg *LogConfig) bool {
+func (s CleanState) Due(minDirtyRatio float64) bool {
 	if s.RollDue {
 		return true
 	}
-	return s.CleanableBytes > 0 && (s.OverdueMillis > 0 || s.DirtyRatio() > cfg.MinCleanableRatio)
+	return s.CleanableBytes > 0 && (s.OverdueMillis > 0 || s.DirtyRatio() > minDirtyRatio)
 }
 
 // FirstDirtyOffset returns the offset up to which the log is clean, or 0 if that is unknown or nothing is clean.
@@ -49,7 +55,7 @@ func (l *Log) CleanState(now int64) (CleanState, error) {
 
 func (l *Log) cleanState(v *view, now int64) (CleanState, error) {
 	cfg := l.cfg.Load()
-	s := CleanState{FirstDirty: l.firstDirty.Load()}
+	s := CleanState{FirstDirty: l.firstDirty.Load(), CleanedMillis: l.cleanedMillis.Load()}
 	if s.FirstDirty < v.start || s.FirstDirty > v.leo {
 		s.FirstDirty = v.start
 	}
@@ -99,7 +105,54 @@ func (l *Log) cleanState(v *view, now int64) (CleanState, error) {
 	if oldest < math.MaxInt64 && s.CleanableBytes > 0 {
 		s.OverdueMillis = max(now-cfg.MaxCompactionLagMillis-oldest, 0)
 	}
-	return s, nil
+
+	// A compaction rewrites whole segments, and those must be stable.
+	cleanEnd := s.FirstDirty
+	if cleanEnd > v.segments[first].base {
+		cleanEnd = v.endOf(first)
+	}
+	hasCleanSection := s.FirstDirty > v.start && cleanEnd <= limit
+	keepsDeletions := from > v.start || l.integrity.hasUnacknowledgedLoss()
+	s.HasExpired = hasCleanSection && !keepsDeletions && l.nextExpiryMillis.Load() <= now
+
+	var err error
+	s.RolledEarly, err = l.fitsOneSegment(v, s, now)
+	return s, err
+}
+
+// fitsOneSegment reports whether no setting explains why the dirty segments are closed: together with the active one,
+// they are within the limits of rollDue. This needs no record of the rolls, so it also holds after a restart.
+func (l *Log) fitsOneSegment(v *view, s CleanState, now int64) (bool, error) {
+	cfg := l.cfg.Load()
+	first := v.floor(s.FirstDirty)
+	partlyClean := s.FirstDirty > max(v.segments[first].base, v.start)
+	rolledOnRequest := l.compactableBelow.Load() > s.FirstDirty
+	exceedsSize := v.closed+v.size-s.CleanBytes > int64(cfg.SegmentBytes)
+	if s.CleanableBytes == 0 || partlyClean || rolledOnRequest || exceedsSize {
+		return false, nil
+	}
+
+	latest := noTimestamp
+	for i := first; i < len(v.segments); i++ {
+		c := v.segments[i]
+		largest, err := v.maxTimeEntry(i)
+		if err != nil {
+			return false, c.readError(err)
+		}
+		latest = max(latest, largest.timestamp)
+
+		// The size of the index files is cached, and nearly always shows that the index needn't be read.
+		if c == v.active() || c.indexBytes(true) < int64(cfg.SegmentIndexBytes-2*timeEntrySize) {
+			continue
+		}
+		if index, err := c.currentIndex(); err != nil || index.isFull(cfg) {
+			return false, nil //nolint:nilerr // the compaction reports the error
+		}
+	}
+
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return !l.outlivesSegmentMillis(v.segments[first], cfg, now, latest), nil
 }
 
 // lastStable returns the last stable offset: all records below it are replicated, and their transactions have ended.

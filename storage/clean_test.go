@@ -108,7 +108,7 @@ func TestClean_COMPACT_03_a_log_is_due_by_its_dirty_ratio_and_the_compaction_lag
 				t.Fatal("clean bytes: got 0, want those of the compacted segment")
 			}
 			expect.Equal(t, fmt.Sprintf("a compaction is due in the state %+v, with a dirty ratio of %v", s, s.DirtyRatio()),
-				s.Due(&cfg), c.want)
+				s.Due(cfg.MinCleanableRatio), c.want)
 		})
 	}
 }

@@ -48,6 +48,9 @@ func standaloneDataDir(fsys vfs.FS, dir string) *DataDir {
 	return NewDataDir(fsys, dir, NewFileCache(maxOpenSegments, maxOpenSegments), new(atomic.Int64), func(error) {})
 }
 
+// DataDirPath returns the path of the log's data directory.
+func (l *Log) DataDirPath() string { return l.dataDir.Load().dir }
+
 // SyncSlots returns the slots of the log's data directory, for callers that sync many logs concurrently. The log itself
 // takes none.
 func (l *Log) SyncSlots() *diskjobs.Slots { return &l.dataDir.Load().syncSlots }

@@ -3,6 +3,7 @@ package storage
 import (
 	"errors"
 	"io/fs"
+	"math"
 	"slices"
 	"sync/atomic"
 
@@ -26,6 +27,8 @@ type pendingDeletion struct {
 	bytes  int64
 	// dueMillis is the earliest time at which the files may be removed.
 	dueMillis int64
+	// setAside marks a .cut file, whose records may have no other copy.
+	setAside bool
 }
 
 func (d pendingDeletion) isDue(now int64) bool { return now >= d.dueMillis && !d.handle.open() }
@@ -52,7 +55,8 @@ func (q *deletionQueue) addSegment(s *segment, dueMillis int64) (bytes int64) {
 func (q *deletionQueue) addCutFile(fsys vfs.FS, name string, millis int64) error {
 	info, err := fsys.Stat(name)
 	if err == nil {
-		q.add(pendingDeletion{files: []string{name}, bytes: info.Size(), dueMillis: millis + SetAsideMillis})
+		q.add(pendingDeletion{files: []string{name}, bytes: info.Size(), dueMillis: millis + SetAsideMillis,
+			setAside: true})
 	}
 	return err
 }
@@ -64,13 +68,22 @@ func (q *deletionQueue) replaceWith(other *deletionQueue) {
 }
 
 // takeDue takes the files out of the queue whose delay has elapsed and that have no readers. Their bytes still count.
-func (q *deletionQueue) takeDue(now int64) (due []pendingDeletion) {
+func (q *deletionQueue) takeDue(now int64) []pendingDeletion {
+	return q.take(func(d pendingDeletion) bool { return d.isDue(now) })
+}
+
+// takeSegments is like takeDue for all files of deleted segments, whatever their delay.
+func (q *deletionQueue) takeSegments() []pendingDeletion {
+	return q.take(func(d pendingDeletion) bool { return !d.setAside && d.isDue(math.MaxInt64) })
+}
+
+func (q *deletionQueue) take(selects func(pendingDeletion) bool) (due []pendingDeletion) {
 	q.pending = slices.DeleteFunc(q.pending, func(d pendingDeletion) bool {
-		isDue := d.isDue(now)
-		if isDue {
+		selected := selects(d)
+		if selected {
 			due = append(due, d)
 		}
-		return isDue
+		return selected
 	})
 	if len(q.pending) == 0 {
 		q.pending = nil

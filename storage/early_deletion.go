@@ -36,9 +36,23 @@ func (l *Log) DropOldest(now, highWatermark int64, n int) (segments int, bytes i
 	return l.dropOldest(n, now)
 }
 
-// RollActive rolls the active segment if it has at least minBytes, so that the segment can be deleted later. It reports
-// whether the segment was rolled.
+// RollActive rolls the active segment if it has at least minBytes, so that the segment can be compacted or deleted as
+// if it were full. It reports whether the segment was rolled.
 func (l *Log) RollActive(now, minBytes int64) (bool, error) {
+	return l.rollIfLarger(now, minBytes, func(closed *view) { l.compactableBelow.Store(closed.leo) })
+}
+
+// RollEarly is RollActive for a log that has little room. It doesn't make compaction earlier (CleanState.RolledEarly),
+// and the segment's producer snapshot stays only if that takes little space.
+func (l *Log) RollEarly(now, minBytes int64) (bool, error) {
+	return l.rollIfLarger(now, minBytes, func(closed *view) {
+		l.snapshotted.rolledEarly(closed.leo, closed.size, l.producers.snapshotBytes)
+	})
+}
+
+// rollIfLarger rolls an active segment of at least minBytes. It then passes the view from before the roll to rolled,
+// with mu held.
+func (l *Log) rollIfLarger(now, minBytes int64, rolled func(closed *view)) (bool, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err := l.writable(); err != nil {
@@ -51,8 +65,18 @@ func (l *Log) RollActive(now, minBytes int64) (bool, error) {
 	if err := l.roll(now, v.leo); err != nil {
 		return false, err
 	}
+	rolled(v)
 	return true, nil
 }
 
 // ActiveBytes returns the size of the active segment.
 func (l *Log) ActiveBytes() int64 { return l.segments.current().size }
+
+// LargestSegmentBytes returns the size of the largest segment, which may be the active one.
+func (l *Log) LargestSegmentBytes() (bytes int64) {
+	v := l.segments.current()
+	for i := range v.segments {
+		bytes = max(bytes, v.sizeOf(i))
+	}
+	return bytes
+}

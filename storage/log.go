@@ -59,6 +59,11 @@ type Log struct {
 	// firstDirty is the offset up to which the log is compacted. If it lies outside the log's offset range, compaction
 	// starts at the log start offset.
 	firstDirty atomic.Int64
+	// compactableBelow is the end of the latest segment that RollActive has closed in this process.
+	compactableBelow atomic.Int64
+	// nextExpiryMillis is when compaction can next remove something from the clean section, or 0 if that is unknown.
+	// cleanedMillis is when the latest compaction began.
+	nextExpiryMillis, cleanedMillis atomic.Int64
 	// compactionReach is an upper bound on the offsets that compaction has processed (see CompactionReach).
 	compactionReach atomic.Int64
 	// copiedReach is the same for the gaps that the log was opened with, or has copied from another log.

@@ -13,6 +13,31 @@ type snapshotProgress struct {
 	offset, position int64
 	// checksummedEnd is the durable end at the latest checksum of the active segment's transactions.
 	checksummedEnd int64
+	// sparedBytes is the size of the segments that were rolled early since the latest one whose snapshot stays.
+	sparedBytes int64
+	// expendable are the base offsets whose snapshots stay only while they are recent, because they are large beside
+	// their segments. Such a state is derived from an earlier snapshot when it is needed.
+	expendable []int64
+	// rebuilt is the offset of the latest snapshot that was derived for an upload, or 0.
+	rebuilt int64
+}
+
+// earlySnapshotDivisor limits the snapshots that stay to a part of the segments that were rolled early.
+const earlySnapshotDivisor = 32
+
+// rolledEarly decides whether the snapshot behind a segment that was rolled early stays.
+func (p *snapshotProgress) rolledEarly(endOffset, segmentBytes, snapshotBytes int64) {
+	p.sparedBytes += segmentBytes
+	if snapshotBytes*earlySnapshotDivisor > p.sparedBytes {
+		p.expendable = append(p.expendable, endOffset)
+	} else {
+		p.sparedBytes = 0
+	}
+}
+
+// keep makes the snapshot at a base offset stay.
+func (p *snapshotProgress) keep(base int64) {
+	p.expendable = slices.DeleteFunc(p.expendable, func(offset int64) bool { return offset == base })
 }
 
 // Snapshot writes a producer snapshot, so that recovery after a crash has less to read, unless the log has unsynced
@@ -87,14 +112,31 @@ func (l *Log) bytesSinceSnapshot() int64 {
 func (l *Log) saveSnapshot() error {
 	held.Check(&l.mu)
 	v := l.segments.current()
-	err := l.producers.save(l.fs, l.dir, l.durable.Load(), func(offset int64) bool {
-		_, ok := slices.BinarySearchFunc(v.segments, offset,
-			func(s *segment, offset int64) int { return cmp.Compare(s.base, offset) })
-		return ok
-	})
-	if err == nil {
-		l.snapshotted.offset = l.producers.end
-		l.snapshotted.position = v.size
+	err := l.producers.save(l.fs, l.dir, l.durable.Load(), func(offset int64) bool { return l.needsSnapshotAt(v, offset) })
+	if err != nil {
+		return err
 	}
-	return err
+
+	l.snapshotted.offset = l.producers.end
+	l.snapshotted.position = v.size
+	l.snapshotted.expendable = slices.DeleteFunc(l.snapshotted.expendable, func(offset int64) bool {
+		_, exists := slices.BinarySearch(l.producers.snapshots, offset)
+		return !exists
+	})
+	return nil
+}
+
+// needsSnapshotAt reports whether a snapshot must stay although there are later ones. The caller holds mu.
+func (l *Log) needsSnapshotAt(v *view, offset int64) bool {
+	i, isBase := slices.BinarySearchFunc(v.segments, offset,
+		func(s *segment, offset int64) int { return cmp.Compare(s.base, offset) })
+	if !isBase {
+		return false
+	}
+	// The first snapshot is the only trace of deleted batches.
+	if i == 0 || !slices.Contains(l.snapshotted.expendable, offset) {
+		return true
+	}
+	// A truncation in this segment must not replay earlier ones, which may be compacted.
+	return v.endOf(i) > l.highWatermark.Load()
 }

@@ -156,9 +156,9 @@ func (e ProducerSnapshotEntry) doubt() doubt {
 }
 
 // save writes a snapshot at the current end offset, unless one exists. It then removes old snapshots. It keeps the most
-// recent ones (see keptSnapshots), those at a segment's base offset (isBase), and the latest one at or below the
-// durable end, because truncation and recovery need them.
-func (s *producerState) save(fsys vfs.FS, dir string, durableEnd int64, isBase func(offset int64) bool) error {
+// recent ones (see keptSnapshots), those that the log needs, and the latest one at or below the durable end, because
+// truncation and recovery start from them.
+func (s *producerState) save(fsys vfs.FS, dir string, durableEnd int64, isNeeded func(offset int64) bool) error {
 	neverWritten := s.end == 0 && len(s.producers) == 0
 	if neverWritten || slices.Contains(s.snapshots, s.end) {
 		return nil
@@ -173,7 +173,7 @@ func (s *producerState) save(fsys vfs.FS, dir string, durableEnd int64, isBase f
 
 	firstUnsynced, _ := slices.BinarySearch(s.snapshots, durableEnd+1)
 	for i := len(s.snapshots) - 1 - keptSnapshots; i >= 0; i-- {
-		if offset := s.snapshots[i]; !isBase(offset) && i != firstUnsynced-1 {
+		if offset := s.snapshots[i]; !isNeeded(offset) && i != firstUnsynced-1 {
 			if err := ignoreMissing(fsys.Remove(dir + "/" + offsetFile(offset, suffixSnapshot))); err != nil {
 				return ignoreUnavailable(err)
 			}

@@ -36,14 +36,21 @@ func (l *Log) rollDue(v *view, cfg *LogConfig, now, timestamp, lastOffset int64,
 		return true
 	}
 
-	if index := s.index.Load(); index != nil {
-		offsetIndexFull := index.numOffsets() >= cfg.SegmentIndexBytes/offsetEntrySize
-		timeIndexFull := index.numTimes() >= cfg.SegmentIndexBytes/timeEntrySize-1 // the roll adds a last entry
-		if offsetIndexFull || timeIndexFull {
-			return true
-		}
+	if index := s.index.Load(); index != nil && index.isFull(cfg) {
+		return true
 	}
+	return l.outlivesSegmentMillis(s, cfg, now, timestamp)
+}
 
+// isFull reports whether the offset index or the time index has reached segment.index.bytes.
+func (x *segmentIndex) isFull(cfg *LogConfig) bool {
+	offsetIndexFull := x.numOffsets() >= cfg.SegmentIndexBytes/offsetEntrySize
+	timeIndexFull := x.numTimes() >= cfg.SegmentIndexBytes/timeEntrySize-1 // the roll adds a last entry
+	return offsetIndexFull || timeIndexFull
+}
+
+// outlivesSegmentMillis reports whether a batch with that timestamp is too late for a segment. The caller holds mu.
+func (l *Log) outlivesSegmentMillis(s *segment, cfg *LogConfig, now, timestamp int64) bool {
 	maxAge := cfg.maxSegmentMillis() - l.jitter(s.base, min(cfg.SegmentJitterMillis, cfg.SegmentMillis))
 	return s.age(now, timestamp) > maxAge
 }

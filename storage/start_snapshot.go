@@ -15,9 +15,10 @@ func (l *Log) secureSnapshotAt(v *view, n int) error {
 	base, now := v.segments[n].base, l.nowMillis
 	hasProducers := len(l.producers.producers) > 0
 	state := &producerState{tp: l.tp, maxProducers: l.producers.maxProducers, expiryMillis: l.producers.expiryMillis}
+	l.snapshotted.keep(base)
 	l.mu.Unlock()
 
-	// Recovery drops the snapshots that it can't trust, and a power failure can leave a torn one.
+	// Early rolls leave few snapshots. Recovery drops those that it can't trust, and a power failure can leave a torn one.
 	var err error
 	rewritten := false
 	if hasProducers && !l.readSnapshotInto(state, base, now) {

@@ -349,6 +349,8 @@ func (l *Log) keepSnapshot(offset int64, snapshot []byte, since generation) {
 	err := vfs.WriteFile(l.fs, l.dir+"/"+offsetFile(offset, suffixSnapshot), snapshot, false)
 	if i, listed := slices.BinarySearch(l.producers.snapshots, offset); err == nil && !listed {
 		l.producers.snapshots = slices.Insert(l.producers.snapshots, i, offset)
+		l.snapshotted.expendable = append(l.snapshotted.expendable, l.snapshotted.rebuilt)
+		l.snapshotted.rebuilt = offset
 	}
 }
 

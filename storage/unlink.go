@@ -22,6 +22,13 @@ func (l *Log) RemovalDue(now int64) bool {
 
 // RemoveDeleted removes the files of deleted segments whose delay has elapsed.
 func (l *Log) RemoveDeleted(now int64) error {
+	return l.removeTaken(func() []pendingDeletion { return l.deletions.takeDue(now) })
+}
+
+// RemoveDeletedSegments removes the files of deleted segments without waiting for their delay. It keeps .cut files.
+func (l *Log) RemoveDeletedSegments() error { return l.removeTaken(l.deletions.takeSegments) }
+
+func (l *Log) removeTaken(take func() []pendingDeletion) error {
 	l.unlinkMu.Lock()
 	defer l.unlinkMu.Unlock()
 	l.mu.Lock()
@@ -30,7 +37,7 @@ func (l *Log) RemoveDeleted(now int64) error {
 		return err
 	}
 
-	due := l.deletions.takeDue(now)
+	due := take()
 	l.mu.Unlock()
 	result := l.unlink(due)
 	l.mu.Lock()

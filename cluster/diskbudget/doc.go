@@ -1,18 +1,19 @@
 // Package diskbudget decides how a broker keeps its logs within --disk-budget, or in memory within --memory-budget, and
-// what it does when a file system is full. It is a core: it has no goroutine, clock or I/O. Package cluster measures
-// the logs, rolls and deletes segments, and informs the controller.
+// within the file system of each data directory. It is a core: it has no goroutine, clock or I/O. Package cluster
+// measures the logs, rolls and deletes segments, and informs the controller.
 //
-// As the logs grow, they pass these Limits:
+// As the logs grow, they pass these Limits of a budget:
 //
-//	Evict         local copies of tiered segments are deleted
-//	Soft          retention and the cleaner run; if the user has asked for it, unexpired records are deleted too
-//	ForClients()  produce requests are rejected; the rest of the budget is reserved for the coordinators
-//	Hard          the coordinators' writes are rejected too
+//	Evict              local copies of tiered segments are deleted
+//	Soft               retention and the cleaner run; if the user has asked for it, unexpired records are deleted too
+//	ForClients()       produce requests are rejected
+//	ForCoordinators()  the coordinators' writes are rejected too, and no transaction begins
+//	Hard               followers' appends are rejected too; only the records that end transactions are accepted
 //
-// A file system can fill up before any of them is reached, or without a budget. That shows as a failed write.
-//
-// Retention and compaction free only closed segments, and segment.bytes may exceed the whole budget. So active segments
-// are rolled as soon as they are large beside the free space (rolls.go), whatever their cleanup policy.
+// The budget and each data directory have a Room. Retention and compaction free only closed segments, and segment.bytes
+// may exceed the whole capacity. So active segments are rolled as soon as they are large beside a room, whatever their
+// cleanup policy or tier. A data directory whose room is short gets what Evict and Soft cause, except that no unexpired
+// record is deleted. Its last room is kept for the cleaner, which has to write a segment in order to free one.
 //
 // # Invariants
 //

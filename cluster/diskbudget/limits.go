@@ -18,14 +18,16 @@ const (
 // Limits are the thresholds for the total size of a broker's logs, in bytes. The zero value means that there is no
 // budget.
 type Limits struct {
-	// Hard is the size that no append may exceed.
+	// Hard is the size that only the end of a transaction may exceed.
 	Hard int64
 	// Soft is the size above which space is freed. That may delete records "early", before their retention expires.
 	Soft int64
 	// Evict is the size above which local copies of tiered segments are deleted. Without an object store it equals Soft.
 	Evict int64
-	// Reserve is the part of the budget that only coordinators may use.
+	// Reserve is the part of the budget that only coordinators and followers may use.
 	Reserve int64
+	// DeletesEarly is set if unexpired records may be deleted above Soft.
+	DeletesEarly bool
 	// InMemory is set if the logs are in memory. Their size is then always known, and needn't be measured.
 	InMemory bool
 }
@@ -64,9 +66,6 @@ func (l Limits) Budget() int64 {
 	return l.Hard
 }
 
-// Free returns how much of the budget is left.
-func (l Limits) Free(usedBytes int64) int64 { return max(l.Budget()-usedBytes, 0) }
-
 // AboveSoft reports whether space has to be freed without waiting for the usual intervals and delays.
 func (l Limits) AboveSoft(usedBytes int64) bool { return l.HasBudget() && usedBytes > l.Soft }
 
@@ -75,6 +74,10 @@ func (l Limits) HasBudget() bool { return l.Hard > 0 }
 
 // ForClients returns the size that a produce request must not make the logs exceed.
 func (l Limits) ForClients() int64 { return l.Hard - l.Reserve }
+
+// ForCoordinators returns the same for the coordinators' writes. The rest is for followers, which must be able to store
+// what their leaders have accepted.
+func (l Limits) ForCoordinators() int64 { return l.Hard - l.Reserve/4 }
 
 // NearlyUsed reports whether the logs are so close to the budget that produce requests may soon be rejected. If the
 // soft limit comes before that, they must also be above it, because no space is freed below that limit.

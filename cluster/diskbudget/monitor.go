@@ -30,8 +30,10 @@ type Measurement struct {
 	UsedBytes int64
 	// RejectedWrites counts the writes that the budget or a file system has rejected since startup.
 	RejectedWrites int64
-	// FileSystemFull is set if a file system has rejected a write since the previous check.
+	// FileSystemFull is set if a data directory has had no room for a write since the previous check.
 	FileSystemFull bool
+	// DirectoryShort is set if the room of a data directory is short.
+	DirectoryShort bool
 }
 
 // Plan lists the ways of freeing space to try, in field order. Eviction comes first, because it loses no records.
@@ -43,6 +45,8 @@ type Plan struct {
 	// FreeSpace requests removing the files that are pending deletion, running retention and the cleaner, and then, if
 	// that is allowed, deleting records early down to the soft limit.
 	FreeSpace bool
+	// KeepSetAside exempts the .cut files from FreeSpace. They may have the only copy of their records.
+	KeepSetAside bool
 }
 
 // Outcome is the result of executing a Plan.
@@ -64,7 +68,7 @@ func (m *Monitor) State() State { return m.state }
 // NeedsPeriodicChecks reports whether checks must continue even if no write is rejected.
 func (m *Monitor) NeedsPeriodicChecks() bool {
 	needsMeasuring := m.limits.HasBudget() && !m.limits.InMemory
-	recordsMayExpire := m.limits.InMemory && m.plan.FreeSpace
+	recordsMayExpire := m.plan.FreeSpace
 	return needsMeasuring || recordsMayExpire || m.state.Exhausted
 }
 
@@ -81,7 +85,14 @@ func (m *Monitor) StartCheck(found Measurement) Plan {
 		m.plan.EvictBytes = found.UsedBytes - m.limits.Evict
 	}
 
-	m.plan.FreeSpace = m.limits.AboveSoft(found.UsedBytes) || m.newRejections || found.FileSystemFull || m.state.ReportFull
+	rejects := m.newRejections || found.FileSystemFull || m.state.ReportFull
+	switch {
+	case rejects, m.limits.AboveSoft(found.UsedBytes):
+		m.plan.FreeSpace = true
+	case found.DirectoryShort:
+		m.plan.FreeSpace = true
+		m.plan.KeepSetAside = true
+	}
 	return m.plan
 }
 

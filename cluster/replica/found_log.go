@@ -13,21 +13,22 @@ type foundLog struct {
 	// if the log was recovered. All three are written before the log becomes available.
 	end, checkpointedEnd int64
 	afterCrash           bool
-	// seenInSync is set once this process has been in an ISR that can commit.
-	seenInSync atomic.Bool
+	// highWatermarkConfirmed is set once this process has been in an ISR that can commit, or a leader that has found no
+	// divergence has reached this replica's high watermark.
+	highWatermarkConfirmed atomic.Bool
 	// compared is set once the records below end have been compared with the other replicas'.
 	compared atomic.Bool
 	// highWatermarkReached is set once this process has led, or a leader's high watermark has reached this replica's.
 	highWatermarkReached atomic.Bool
 }
 
-// mayCompact reports whether this process is in an ISR that can commit, or has been. Until then, the high watermark may
-// be a wrong one from the checkpoint file, and records that will be truncated could supersede committed ones.
+// mayCompact reports whether the high watermark is confirmed. Until then, it may be a wrong one from the checkpoint
+// file, and records that will be truncated could supersede committed ones.
 func (f *foundLog) mayCompact(inSync bool) bool {
 	if f.end == 0 || inSync {
-		f.seenInSync.Store(true)
+		f.highWatermarkConfirmed.Store(true)
 	}
-	return f.seenInSync.Load()
+	return f.highWatermarkConfirmed.Load()
 }
 
 // mayServe reports whether consumers may read from a follower. A checkpointed high watermark isn't enough: with an

@@ -118,22 +118,36 @@ func (h *Host) Replicated() bool { return h.replicated.Load() }
 
 // DiskSpace decides whether records may be appended. Its methods may be called from any goroutine.
 type DiskSpace interface {
-	// Admit returns storage.ErrNoSpace if there is no space for an append.
-	Admit(origin storage.Origin, bytes int) error
-	// RecordNoSpace records that a write failed because the file system is full.
-	RecordNoSpace(err error)
+	// Admit returns storage.ErrNoSpace, or storage.ErrMemoryBudget, if there is no space for an append to a log.
+	Admit(l *storage.Log, by Writer, bytes int) error
+	// RecordNoSpace records that a write failed because the file system is full. l is nil if a log couldn't be opened.
+	RecordNoSpace(l *storage.Log, err error)
 }
 
-func (h *Host) admit(origin storage.Origin, bytes int) error {
+// Writer says who appends. Each may use more of the last free space than the previous one.
+type Writer int8
+
+const (
+	ByClient Writer = iota
+	// ByNewTransaction only asks whether a transaction may begin. It may unless offset commits are rejected.
+	ByNewTransaction
+	ByCoordinator
+	// ByFollower needs space for all that the leader has accepted.
+	ByFollower
+	// ByTransactionEnd is always admitted, because an open transaction keeps compaction from freeing space.
+	ByTransactionEnd
+)
+
+func (h *Host) admit(l *storage.Log, by Writer, bytes int) error {
 	if h.Disk == nil {
 		return nil
 	}
-	return h.Disk.Admit(origin, bytes)
+	return h.Disk.Admit(l, by, bytes)
 }
 
-func (h *Host) recordNoSpace(err error) {
+func (h *Host) recordNoSpace(l *storage.Log, err error) {
 	if h.Disk != nil {
-		h.Disk.RecordNoSpace(err)
+		h.Disk.RecordNoSpace(l, err)
 	}
 }
 

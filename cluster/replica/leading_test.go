@@ -337,8 +337,8 @@ func TestARestartedReplicaIsCompactedOnceItHasBeenInSync(t *testing.T) {
 
 type fullDisk struct{}
 
-func (fullDisk) Admit(storage.Origin, int) error { return storage.ErrNoSpace }
-func (fullDisk) RecordNoSpace(error)             {}
+func (fullDisk) Admit(*storage.Log, replica.Writer, int) error { return storage.ErrNoSpace }
+func (fullDisk) RecordNoSpace(*storage.Log, error)             {}
 
 func TestRetentionStopsAtTheHighWatermark(t *testing.T) {
 	n := newNode(t)
@@ -396,4 +396,42 @@ func TestSkipToMovesAnEmptyLog(t *testing.T) {
 	n.wantOffsets(100, 100, 101)
 	n.fetch(2, 101)
 	n.wantOffsets(100, 101, 101)
+}
+
+func TestARestartedFollowerIsCompactedOnceALeaderConfirmsItsHighWatermark(t *testing.T) {
+	n := newFollower(t)
+	n.create(2, 1, 2).setISR(2)
+	n.cfg.Compact = true
+	l := testkit.Must(n.p.Log())
+	l.SetConfig(n.cfg)
+	n.elect(2)
+	end, epoch := l.LogEndOffset(), n.info.LeaderEpoch
+	expect.Equal(t, "cleanable before a response", n.p.Cleanable() != nil, false)
+
+	n.diskErr = storage.ErrNoSpace
+	expect.ErrorIs(t, "Replicated on a full disk", n.p.Replicated(epoch, stored(end, epoch), end+5, 0), storage.ErrNoSpace)
+	expect.Equal(t, "cleanable after a response whose records don't fit", n.p.Cleanable() != nil, true)
+	n.wantOffsets(0, end, end)
+}
+
+func TestAppend_tells_the_disk_who_writes(t *testing.T) {
+	marker := func() []byte { return batch.EndTxnMarker(1000, 7, 0, batch.ControlAbort, 0) }
+	n := newNode(t).create(1, 1, 2)
+	for want, r := range map[replica.Writer]replica.AppendRequest{
+		replica.ByClient:         request(1, records(1000)),
+		replica.ByCoordinator:    request(1, records(1000)),
+		replica.ByTransactionEnd: request(1, marker()),
+	} {
+		if want != replica.ByClient {
+			r.Origin = storage.OriginCoordinator
+		}
+		testkit.Must(n.p.Append(r))
+		expect.Equal(t, "the leader's writer", n.writer, want)
+	}
+
+	n.elect(2)
+	testkit.Check(t, n.p.Replicated(1, storedBatch(marker(), 3, 1), 0, 0))
+	expect.Equal(t, "the writer of a fetched marker", n.writer, replica.ByTransactionEnd)
+	testkit.Check(t, n.p.Replicated(1, append(storedBatch(marker(), 4, 1), stored(5, 1)...), 0, 0))
+	expect.Equal(t, "the writer of a marker and a record", n.writer, replica.ByFollower)
 }

@@ -39,6 +39,8 @@ type node struct {
 	// openErr is what opening the log returns, and diskErr what admitting an append does.
 	openErr, diskErr error
 	noRoom           int
+	// writer is that of the latest append.
+	writer replica.Writer
 }
 
 func newNode(t *testing.T) *node {
@@ -61,8 +63,12 @@ func newNode(t *testing.T) *node {
 	return n
 }
 
-func (n *node) Admit(storage.Origin, int) error { return n.diskErr }
-func (n *node) RecordNoSpace(error)             { n.noRoom++ }
+func (n *node) Admit(_ *storage.Log, by replica.Writer, _ int) error {
+	n.writer = by
+	return n.diskErr
+}
+
+func (n *node) RecordNoSpace(*storage.Log, error) { n.noRoom++ }
 
 // create creates the partition in leader epoch 0, with all replicas in sync. Its log isn't open yet.
 func (n *node) create(leader int32, replicas ...int32) *node {

@@ -25,8 +25,8 @@ func (o *opener) recordFailure(h *Host, err error) error {
 		o.transient = err
 	case vfs.Unavailable(err):
 		o.transient = fmt.Errorf("%w: %w", storage.ErrStorage, err)
-	case errors.Is(err, storage.ErrMemoryBudget), errors.Is(err, storage.ErrNoSpace):
-		h.recordNoSpace(err)
+	case lacksSpace(err):
+		h.recordNoSpace(nil, err)
 		o.transient = err
 	default:
 		o.permanent = fmt.Errorf("%w: %w", storage.ErrStorage, err)

@@ -186,7 +186,7 @@ func (p *Partition) HandleLogError(l *storage.Log, err error) {
 	case errors.Is(err, storage.ErrStorage):
 		p.fail(l, err)
 	case errors.Is(err, storage.ErrNoSpace):
-		p.host.recordNoSpace(err)
+		p.host.recordNoSpace(l, err)
 	}
 }
 

@@ -130,7 +130,7 @@ func (p *Partition) admit(l *storage.Log, s *partitionState, rs []AppendRequest)
 		}
 		bytes += len(r.Batch.Bytes())
 	}
-	return p.host.admit(rs[0].Origin, bytes)
+	return p.host.admit(l, p.writerOf(&rs[0]), bytes)
 }
 
 // recordRejected tells the log that these batches were rejected, so that it doesn't let later batches of the same

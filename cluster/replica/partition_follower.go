@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -129,8 +130,10 @@ func (p *Partition) ApplyFetched(leaderEpoch int32, f Fetched) error {
 	var w wakeups
 	err := p.asFollower(leaderEpoch, func(l *storage.Log) error {
 		fetchOffset := l.LogEndOffset()
-		if err := p.appendFetched(l, f, &w); err != nil {
-			return err
+		// A response whose records don't fit counts as an empty one. It lets the log be compacted, which may make room.
+		appendErr := p.appendFetched(l, f, &w)
+		if appendErr != nil && !lacksSpace(appendErr) {
+			return appendErr
 		}
 		p.guard.recordAgreement(leaderEpoch) // this leader has all records of this log
 
@@ -142,7 +145,7 @@ func (p *Partition) ApplyFetched(leaderEpoch int32, f Fetched) error {
 		if l.LogEndOffset() >= f.committedEnd() {
 			l.MarkCaughtUp()
 		}
-		return p.checkMarkers(l, fetchOffset, f)
+		return cmp.Or(appendErr, p.checkMarkers(l, fetchOffset, f))
 	})
 	p.wake(&w)
 	return err
@@ -160,7 +163,7 @@ func (p *Partition) appendFetched(l *storage.Log, f Fetched, w *wakeups) error {
 	if err := p.followLogStart(l, f.LogStart, w); err != nil {
 		return err
 	}
-	if err := p.host.admit(storage.OriginCoordinator, len(records)); err != nil {
+	if err := p.host.admit(l, p.writerOfFetched(records), len(records)); err != nil {
 		return err
 	}
 	if err := p.resetToBatchStart(l, records, f.LogStart, w); err != nil {
@@ -242,6 +245,7 @@ func (p *Partition) updateFromLeader(l *storage.Log, leaderHighWatermark, leader
 	own := p.highWatermark.Load()
 	if leaderHighWatermark >= own {
 		p.found.highWatermarkReached.Store(true)
+		p.found.highWatermarkConfirmed.Store(true)
 	}
 	if next := followerHighWatermark(own, leaderHighWatermark, l.LogEndOffset()); next != own {
 		p.advanceHighWatermark(l, next, w)

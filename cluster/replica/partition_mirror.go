@@ -154,7 +154,7 @@ func (p *Partition) admitMirrored(l *storage.Log, from MirrorPosition, records [
 			return ErrEpochAhead
 		}
 	}
-	return p.host.admit(storage.OriginClient, len(records))
+	return p.host.admit(l, ByClient, len(records))
 }
 
 // writeMirrored appends admitted batches. The leadership lock is held.

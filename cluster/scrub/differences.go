@@ -32,14 +32,33 @@ var ErrNotInSync = errors.New("too few replicas are in sync for a comparison")
 // wholeLog is the range of all offsets.
 func wholeLog() storage.OffsetRange { return storage.OffsetRange{End: math.MaxInt64} }
 
+// peersFunc returns the replicas with which one is compared, or ErrNotInSync.
+type peersFunc func(Replica) ([]Peer, error)
+
+// inSyncPeers returns the peers of a replica that is in sync itself. Other replicas aren't scrubbed until they are.
+func (s *Scrubber) inSyncPeers(r Replica) ([]Peer, error) {
+	peers, err := s.cfg.Peers(r)
+	if len(peers) > 0 && s.cfg.OutOfSync(r) {
+		return nil, ErrNotInSync
+	}
+	return peers, err
+}
+
 // compare compares the committed part of the offsets with the peers, and remembers a difference.
 func (s *Scrubber) compare(
 	ctx context.Context, r Replica, l *storage.Log, offsets storage.OffsetRange,
 	throttle func(part storage.Fingerprints) error,
 ) error {
+	return s.compareWith(ctx, s.inSyncPeers, r, l, offsets, throttle)
+}
+
+func (s *Scrubber) compareWith(
+	ctx context.Context, peersOf peersFunc, r Replica, l *storage.Log, offsets storage.OffsetRange,
+	throttle func(part storage.Fingerprints) error,
+) error {
 	whole := offsets == wholeLog()
 	offsets.End = min(offsets.End, r.HighWatermark())
-	peers, err := s.cfg.Peers(r)
+	peers, err := peersOf(r)
 	if err != nil {
 		return err
 	}
@@ -76,6 +95,10 @@ var errUnsettled = errors.New("the log is being repaired, or its records aren't 
 
 // Confirm returns nil if the other replicas contradict no batch below end, and none that was compared earlier.
 func (s *Scrubber) Confirm(ctx context.Context, r Replica, l *storage.Log, end int64) error {
+	return s.confirmWith(ctx, s.inSyncPeers, r, l, end)
+}
+
+func (s *Scrubber) confirmWith(ctx context.Context, peersOf peersFunc, r Replica, l *storage.Log, end int64) error {
 	for waited := time.Duration(0); end > r.HighWatermark() && waited < commitWait; waited += commitPoll {
 		if !s.cfg.Clock.Sleep(ctx, commitPoll) {
 			break
@@ -87,7 +110,7 @@ func (s *Scrubber) Confirm(ctx context.Context, r Replica, l *storage.Log, end i
 	}
 	var err error
 	if end > 0 {
-		err = s.compare(ctx, r, l, storage.OffsetRange{End: end}, throttleParts(ctx, s.urgent))
+		err = s.compareWith(ctx, peersOf, r, l, storage.OffsetRange{End: end}, throttleParts(ctx, s.urgent))
 	}
 	switch dispute, differs := s.difference(l); {
 	case dispute != nil:
@@ -99,10 +122,11 @@ func (s *Scrubber) Confirm(ctx context.Context, r Replica, l *storage.Log, end i
 }
 
 // ConfirmBeforeCompaction compares the records that a replica had at startup with those of the others. Compaction would
-// turn a wrong batch into a gap, which no comparison notices, and could let it supersede the right ones.
+// turn a wrong batch into a gap, which no comparison notices, and could let it supersede the right ones. The replica
+// needn't be in sync, because it may have no space to catch up before it is compacted.
 func (s *Scrubber) ConfirmBeforeCompaction(ctx context.Context, r CompactedReplica, l *storage.Log) error {
 	end, compared := r.UncomparedRecords()
-	switch err := s.Confirm(ctx, r, l, end); {
+	switch err := s.confirmWith(ctx, s.cfg.Peers, r, l, end); {
 	case err == nil:
 		compared()
 	case errors.Is(err, ErrUnsupported), errors.Is(err, ErrNotInSync) && r.Serving() == nil:

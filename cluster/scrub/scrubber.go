@@ -67,7 +67,9 @@ type Config struct {
 	Replicas iter.Seq[Replica]
 	// Sources returns the other copies of a replica, the preferred one first.
 	Sources func(Replica) []Source
-	// Peers returns the other in-sync replicas of an in-sync replica, or ErrNotInSync. An only replica has none.
+	// OutOfSync reports whether a replica is outside the ISR. By default, none is.
+	OutOfSync func(Replica) bool
+	// Peers returns the other in-sync replicas, or ErrNotInSync if there is none. An only replica has no peers.
 	Peers func(Replica) ([]Peer, error)
 	// Behind returns the partitions that the metadata assigns to this broker, but that aren't in sync here.
 	Behind func() []storage.TopicPartition
@@ -135,6 +137,9 @@ type Scrubber struct {
 func New(cfg Config) *Scrubber {
 	if cfg.Clock == nil {
 		cfg.Clock = systemClock{}
+	}
+	if cfg.OutOfSync == nil {
+		cfg.OutOfSync = func(Replica) bool { return false }
 	}
 	s := &Scrubber{cfg: cfg, background: newLimiter(cfg.Rate), urgent: newLimiter(max(cfg.Rate, UrgentRate)),
 		failures: map[*storage.Log]repairFailure{}, differing: map[*storage.Log]*DisputeError{},

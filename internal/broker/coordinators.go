@@ -86,6 +86,8 @@ func (s *state) newCoordinators(dial func(ctx context.Context, node int32) (net.
 		Own:         own,
 		Epochs:      epochs,
 		Host:        host,
+
+		AdmitTransaction: s.node.AdmitTransaction,
 	})
 
 	var coordinator txncoord.Coordinator = c.transactions

@@ -83,6 +83,12 @@ func (s *Shard) addPartitions(out *coord.Output, r *AddPartitions) {
 		return
 	}
 	opens := t.state != Ongoing
+	if opens {
+		if err := s.effects.AdmitTransaction(s.partition); err != nil {
+			done(out, err)
+			return
+		}
+	}
 	next.partitions = union(next.partitions, newPartitions)
 	added := func(out *coord.Output) {
 		if opens {

@@ -12,6 +12,7 @@ import (
 	"github.com/kbroker/kbroker/internal/coord/coordtest"
 	"github.com/kbroker/kbroker/internal/testutil/scenario"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
+	"github.com/kbroker/kbroker/storage"
 )
 
 // TestScenarios runs the scripts in testdata. Commands control time, commits, markers and failures. Producer ids are
@@ -21,6 +22,7 @@ import (
 //	add NAME ID PID/EPOCH TOPIC:PARTITION ...        write NAME ID PID/EPOCH TOPIC:PARTITION ... (adds them implicitly)
 //	alone (no other broker coordinates)              owe PID, pay PID (its last markers aren't committed, and are)
 //	begun N TOPIC:PARTITION ... (reports where the next transaction has begun)      awaited N
+//	full (offset commits are rejected for lack of space)                            freed
 //	verify NAME ID PID/EPOCH TOPIC:PARTITION ...
 //	commit NAME ID PID/EPOCH [v1]                    abort NAME ID PID/EPOCH [v1]
 //	marked N [TOPIC:PARTITION ...] (reports markers of the Nth decision as written; without partitions, all)
@@ -49,6 +51,8 @@ type driver struct {
 	// alone is the result of Standalone. owing holds the producers whose last markers are not committed yet.
 	alone bool
 	owing map[int64]bool
+	// noSpace is the result of AdmitTransaction.
+	noSpace error
 }
 
 func newDriver(t *testing.T) *driver {
@@ -86,6 +90,9 @@ func (d *driver) MarkersCommitted(producerID int64, _ []TopicPartition) bool {
 
 // Standalone implements effects.
 func (d *driver) Standalone() bool { return d.alone }
+
+// AdmitTransaction implements effects.
+func (d *driver) AdmitTransaction(int32) error { return d.noSpace }
 
 func producerText(p Producer) string { return fmt.Sprintf("%d/%d", p.ID, p.Epoch) }
 
@@ -127,6 +134,10 @@ func (d *driver) run(words []string) {
 		d.init(words[1:])
 	case "alone":
 		d.alone = true
+	case "full":
+		d.noSpace = storage.ErrNoSpace
+	case "freed":
+		d.noSpace = nil
 	case "owe", "pay":
 		d.owing[d.number(words[1])] = words[0] == "owe"
 	case "add", "write":

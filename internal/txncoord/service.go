@@ -52,6 +52,9 @@ type Deps struct {
 	Own OwnMarkers
 	// Epochs may be nil if no partition can come from another cluster (see coordinator_epoch.go).
 	Epochs CoordinatorEpochs
+	// AdmitTransaction, if set, returns an error if a partition of the state topic has no space for a new transaction or
+	// producer. Its log accepts all records, so that the open transactions can end.
+	AdmitTransaction func(partition int32) error
 	// Host defaults to the system clock and real goroutines.
 	Host coord.Host
 }
@@ -302,5 +305,13 @@ func (s *Service) MarkersCommitted(producerID int64, partitions []TopicPartition
 
 // Standalone implements the effects interface.
 func (s *Service) Standalone() bool { return s.deps.Own != nil }
+
+// AdmitTransaction implements the effects interface.
+func (s *Service) AdmitTransaction(partition int32) error {
+	if s.deps.AdmitTransaction == nil {
+		return nil
+	}
+	return s.deps.AdmitTransaction(partition)
+}
 
 var _ effects = (*Service)(nil)

@@ -45,6 +45,8 @@ type effects interface {
 	// Standalone reports whether this is the only broker, so that no other broker can coordinate transactions or lead a
 	// partition.
 	Standalone() bool
+	// AdmitTransaction returns an error if space is too short for a transaction to begin.
+	AdmitTransaction(partition int32) error
 }
 
 // Shard holds the transactional IDs of one __transaction_state partition. It is a deterministic state machine: its
@@ -159,6 +161,13 @@ func (s *Shard) startTimeout(out *coord.Output, t *transaction) {
 // callbacks may be nil.
 func (s *Shard) write(out *coord.Output, t *transaction, next txnMetadata, onAppended func(out *coord.Output),
 	done func(out *coord.Output, err error)) {
+	if initializesProducer := next.state == Empty; initializesProducer {
+		if err := s.effects.AdmitTransaction(s.partition); err != nil {
+			done(out, err)
+			return
+		}
+	}
+
 	next.updateWall = out.Wall
 	t.writing = true
 	// An ongoing transaction must leave headroom for its final record. Otherwise it could be neither committed nor

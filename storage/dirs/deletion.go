@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
 	"slices"
 
 	"github.com/kbroker/kbroker/storage"
@@ -185,9 +186,18 @@ func (m *Manager) RemovalDue(now int64) bool {
 // RemoveDeleted removes the directories of deleted partitions and the files of deleted segments whose
 // file.delete.delay.ms has elapsed. An error that satisfies vfs.Unavailable has been logged, and the next call retries.
 func (m *Manager) RemoveDeleted(now int64) error {
+	return m.removeDeleted(now, func(l *storage.Log) error { return l.RemoveDeleted(now) })
+}
+
+// RemoveDeletedNow is RemoveDeleted without the delay. It keeps .cut files.
+func (m *Manager) RemoveDeletedNow() error {
+	return m.removeDeleted(math.MaxInt64, (*storage.Log).RemoveDeletedSegments)
+}
+
+func (m *Manager) removeDeleted(now int64, removeFromLog func(*storage.Log) error) error {
 	errs := []error{m.RemoveDeletedPartitions(now)}
 	for _, l := range m.Logs() {
-		if err := l.RemoveDeleted(now); err != nil && l.Err() == nil && !errors.Is(err, storage.ErrClosed) {
+		if err := removeFromLog(l); err != nil && l.Err() == nil && !errors.Is(err, storage.ErrClosed) {
 			errs = append(errs, err)
 		}
 	}

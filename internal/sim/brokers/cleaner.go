@@ -61,9 +61,8 @@ func (l *life) mayCompact(r *hostedReplica) bool {
 	if log == nil || l.cleaning != nil {
 		return false
 	}
-	cfg := log.Config()
 	state, err := log.CleanState(l.n.wall())
-	if err != nil || !state.Due(&cfg) {
+	if err != nil || !state.Due(log.Config().MinCleanableRatio) {
 		return false
 	}
 	return l.scrubber.ConfirmBeforeCompaction(context.Background(), l.scrubbed(r), log) == nil
@@ -102,6 +101,7 @@ func (l *life) compact(r *hostedReplica, beforeIO func()) {
 		l.alarm("can't compact %v: %v", r.tp, err)
 	case result.RecordsKept < result.RecordsRead:
 		w.stats.Cleanings++
+		l.countFullFollower(r)
 	}
 }
 

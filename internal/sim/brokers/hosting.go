@@ -73,7 +73,9 @@ func (w *world) counterpart(id int32, r *hostedReplica) *hostedReplica {
 func (l *life) host(logger *slog.Logger) {
 	w := l.w
 	later := func(f func()) { l.afterSync("sync", f) }
+	l.diskSpace = l.newDiskSpace()
 	host := &replica.Host{
+		Disk:   l.diskSpace,
 		NodeID: l.n.id, Fsync: w.fsync, NowMillis: l.now, WallMillis: l.n.wall, LagMillis: w.lagMillis,
 		Contacts: &l.contacts, UnreachableMillis: quorum.SessionMillis(w.static) + fetchWaitMillis,
 		Background:        later,

@@ -117,6 +117,23 @@ func plantedBugs() []plantedBug {
 			needs: hasMirror, shows: []string{"Mirror"},
 		},
 		{
+			name: "a follower that has no space to catch up compacts its uncommitted records",
+			file: "cluster/replica/partition_follower.go", anchor: "if appendErr != nil && !lacksSpace(appendErr) {",
+			planted: `if PLANTED && appendErr != nil {
+					f.HighWatermark = l.LogEndOffset()
+				}
+				ANCHOR`,
+			needs: func(c Config) bool { return c.swarm.tightSpace && c.Compaction && isReplicated(c) },
+			shows: []string{"Compaction", "In sync", "One value"},
+		},
+		{
+			name: "a deletion doesn't derive the producer snapshot that an early roll has dropped",
+			file: "storage/start_snapshot.go", anchor: "hasProducers && !l.readSnapshotInto(state, base, now)",
+			planted: "ANCHOR && !PLANTED",
+			needs:   func(c Config) bool { return c.swarm.tightSpace && c.trims() },
+			shows:   []string{"Producer state", "Duplicate", "Producer fence"},
+		},
+		{
 			name: "a log accepts any sequence number",
 			file: "storage/producer_checks.go", anchor: "if isNextSequence(last.lastSequence, h.BaseSequence)",
 			planted: "ANCHOR || PLANTED", shows: []string{"Producer fence"},

@@ -60,7 +60,8 @@ func (s scrubbedReplica) DamageChanged() {
 func (l *life) startScrubber(logger *slog.Logger) {
 	l.scrubber.Scrubber = scrub.New(scrub.Config{
 		Rate: unlimitedRate, FS: l.n.fs, Dir: dataDir, NowMillis: l.n.wall, Clock: scrubberClock{l}, Logger: logger,
-		Sources: l.sources, Peers: l.comparisonPeers, ChangeLosses: l.changeLosses, Space: l.space,
+		Sources: l.sources, Peers: l.comparisonPeers, OutOfSync: l.isOutOfSync,
+		ChangeLosses: l.changeLosses, Space: l.space,
 		Behind:      func() []storage.TopicPartition { return nil },
 		StopsOnLoss: func() bool { return l.w.cfg.Faulty.StopOnLoss },
 		Replicas: func(yield func(scrub.Replica) bool) {
@@ -213,9 +214,6 @@ func (l *life) comparisonPeers(of scrub.Replica) (peers []scrub.Peer, err error)
 	if info == nil || len(info.Replicas) == 1 {
 		return nil, nil
 	}
-	if !slices.Contains(info.ISR, l.n.id) || len(info.ISR) == 1 || r.p.Stopped() {
-		return nil, scrub.ErrNotInSync
-	}
 	for _, id := range info.ISR {
 		if id != l.n.id {
 			peers = append(peers, scrub.Peer{Name: fmt.Sprint("node ", id),
@@ -223,8 +221,14 @@ func (l *life) comparisonPeers(of scrub.Replica) (peers []scrub.Peer, err error)
 				FingerprintSum: remotely(l, id, r, (*replica.Partition).FingerprintSum)})
 		}
 	}
+	if len(peers) == 0 || r.p.Stopped() {
+		return nil, scrub.ErrNotInSync
+	}
 	return peers, nil
 }
+
+// isOutOfSync implements scrub.Config.OutOfSync.
+func (l *life) isOutOfSync(r scrub.Replica) bool { return !l.isInISR(r.Name()) }
 
 // sources implements scrub.Config.Sources. A damaged leader gets no response while another replica could take over, so
 // that the run shows whether one does.

@@ -14,8 +14,8 @@ import (
 // This file has Config.Swarm: the seed switches each feature and fault on or off, and draws the weights and sizes. A
 // run with few of them repeats those often enough to reach states that a run with all of them would interrupt.
 
-// swarmStream is the generator's stream for the choice of features, and mirrorStream the one for that of a mirror.
-const swarmStream, mirrorStream = 0x5a4, 0x313
+// swarmStream is the generator's stream for the choice of features. A mirror and tight space have streams of their own.
+const swarmStream, mirrorStream, spaceStream = 0x5a4, 0x313, 0x59ace
 
 // oneSegmentBytes is more than a run writes to a partition.
 const oneSegmentBytes = 1 << 20
@@ -46,6 +46,8 @@ type swarm struct {
 	staleCheckpoints bool
 	// mirror adds a compacted topic that a cluster link mirrors.
 	mirror bool
+	// tightSpace rolls segments early, and lets restarted followers wait for space.
+	tightSpace bool
 	// moves hands partitions to new replicas.
 	moves bool
 	// aimedKills kills brokers right after a deletion of records, a truncation or a request to change an ISR.
@@ -151,6 +153,7 @@ func (c Config) drawFeatures() Config {
 	// The other scripts need a cluster that is mostly healthy.
 	scripted := aimsAtTable || s.staleCheckpoints || s.blackout
 	s.mirror = !scripted && !c.damagesStorage() && rand.New(rand.NewPCG(c.Seed, mirrorStream)).Float64() < 0.4
+	s.tightSpace = !scripted && rand.New(rand.NewPCG(c.Seed, spaceStream)).Float64() < 0.4
 	return c
 }
 

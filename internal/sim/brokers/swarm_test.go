@@ -26,6 +26,8 @@ func TestSwarm(t *testing.T) {
 	seeds.Often(t, struct{ MirrorChecks, MirrorCopies, InterruptedCopies, SourceRollbacks, Promotions int }{
 		total.MirrorChecks, total.MirrorCopies, total.InterruptedCopies, total.SourceRollbacks, total.Promotions,
 	}, n, 30)
+	wantOften(t, "early rolls", total.EarlyRolls, n, 10)
+	wantOften(t, "compactions of full followers", total.FullFollowerCleanings, n, 30)
 	wantOften(t, "resignations", total.Resignations, n, 30)
 	wantOften(t, "conflicts", total.Conflicts, n, 30)
 }
@@ -42,6 +44,7 @@ func TestSwarm_any_two_features_meet(t *testing.T) {
 			"recreated topics": c.Deletions, "moves": s.moves, "transactions": s.transactions, "copiers": s.copiers,
 			"expiry": s.expiryMillis > 0, "acks=1": s.acksOne, "unclean elections": s.uncleanElections,
 			"damage": len(c.Damage) > 0, "power loss": s.unsyncedPowerLoss, "a broken minority": s.brokenMinority,
+			"tight space": s.tightSpace,
 		}
 	}
 	var runs []map[string]bool

@@ -174,6 +174,8 @@ type Stats struct {
 	RecordDeletions, ExpiredProducers, CleanerPauses, AbortedCleanings, BrokenMinorities int
 	// StaleTransactions counts how often a follower has appended in the state that staleCheckpoints aims at.
 	StaleTransactions int
+	// EarlyRolls and FullFollowerCleanings count what swarm.tightSpace aims at.
+	EarlyRolls, FullFollowerCleanings int
 	// Blackouts counts the power failures of all nodes.
 	Blackouts int
 	// MirrorChecks counts the comparisons of a caught-up mirror with its source. MirrorCopies counts how often a mirror
