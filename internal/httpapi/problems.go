@@ -101,7 +101,7 @@ var remedies = []struct {
 	{ProblemMissing, nodeFailure, "start the node, or check its log if it is running"},
 	{ProblemUnresponsive, nodeFailure, "start the node, or check the network"},
 	{ProblemNotServing, nodeFailure, "check the broker's log and the network"},
-	{ProblemFullDisk, nodeFailure, "producers are rejected; free disk space, delete topics or lower their retention.ms"},
+	{ProblemFullDisk, nodeFailure, "producers are rejected; add disk space, or delete topics"},
 	{ProblemFullMemory, nodeFailure, "producers are rejected; delete topics, or restart with a larger --memory-budget"},
 	{ProblemOffline, consequence,
 		"these partitions cannot be read or written; restore one of their brokers or disks (see kbroker cluster status)"},

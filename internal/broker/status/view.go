@@ -194,6 +194,7 @@ func (v *View) Status(ctx context.Context, most int) (httpapi.ClusterStatus, boo
 	}
 
 	status := s.status()
+	s.explainFullDisks(ctx, n, &status)
 	v.explainOffline(ctx, n, &status)
 	addLogProblems(ctx, n, s.availability(), &status)
 	v.addSeparateClusters(&status)
