@@ -163,44 +163,53 @@ func TestSoak_a_mixed_load_writes_twenty_times_the_budget(t *testing.T) {
 		"on disk":   {256 * mib, []string{"--disk-budget", "256MiB"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			// Tombstones and markers would otherwise stay for a day, which is much longer than the test.
-			b := proc.New(t, append(c.flags, "--pprof", "on", "--set", "log.cleaner.delete.retention.ms=5000")...)
-			b.Env = []string{heapLimit}
-			b.Restart(t)
-			cl := client(t, b)
-			testkit.CreateTopic(t, cl, "by-time", 8, 1, "retention.ms=1000")
-			testkit.CreateTopic(t, cl, "by-size", 4, 1, "retention.bytes=2097152")
-			testkit.CreateTopic(t, cl, "one-key", 1, 1, "cleanup.policy=compact")
-			testkit.CreateTopic(t, cl, "table", 8, 1, "cleanup.policy=compact")
-			testkit.CreateTopic(t, cl, "ledger", 2, 1, "cleanup.policy=compact")
-			steps := map[string]step{
-				"retention.ms":    producing(client(t, b), "by-time", 1000),
-				"retention.bytes": producing(client(t, b), "by-size", 1000),
-				"one key":         producing(client(t, b), "one-key", 1),
-				"many keys":       producing(client(t, b), "table", 5000),
-				"commits":         committing(client(t, b)),
-				"transactions":    transacting(client(t, b, kgo.TransactionalID("ledger"))),
-				"groups":          joining(b, kadm.NewClient(cl)),
-			}
-
-			calls := map[string]*int{}
-			runSteps(t, steps, calls, 4*c.budget)
-			early := heapBesideRecords(t, b)
-			runSteps(t, steps, calls, 16*c.budget)
-			late := heapBesideRecords(t, b)
-
-			for name, n := range calls {
-				t.Logf("%s: %d calls", name, *n)
-			}
-			peak := b.PeakMemory(t)
-			t.Logf("heap beside the records: %d KiB, then %d KiB; peak memory: %d MiB", early>>10, late>>10, peak/mib)
-			if late > early+8*mib {
-				t.Errorf("heap beside the records: grew from %d to %d bytes, want at most 8 MiB more", early, late)
-			}
-			if peak > maxResident {
-				t.Errorf("peak memory: got %d MiB, want at most %d", peak/mib, maxResident/mib)
-			}
+			soakOneBroker(t, proc.New(t, append(c.flags, soakFlags...)...), c.budget)
 		})
+	}
+}
+
+// Tombstones and markers would otherwise stay for a day, which is much longer than the test.
+var soakFlags = []string{"--pprof", "on", "--set", "log.cleaner.delete.retention.ms=5000"}
+
+// mixedLoad creates topics, and returns steps that write to them through a broker.
+func mixedLoad(t *testing.T, b *proc.Broker, replicas int16) map[string]step {
+	cl := client(t, b)
+	testkit.CreateTopic(t, cl, "by-time", 8, replicas, "retention.ms=1000")
+	testkit.CreateTopic(t, cl, "by-size", 4, replicas, "retention.bytes=2097152")
+	testkit.CreateTopic(t, cl, "one-key", 1, replicas, "cleanup.policy=compact")
+	testkit.CreateTopic(t, cl, "table", 8, replicas, "cleanup.policy=compact")
+	testkit.CreateTopic(t, cl, "ledger", 2, replicas, "cleanup.policy=compact")
+	return map[string]step{
+		"retention.ms":    producing(client(t, b), "by-time", 1000),
+		"retention.bytes": producing(client(t, b), "by-size", 1000),
+		"one key":         producing(client(t, b), "one-key", 1),
+		"many keys":       producing(client(t, b), "table", 5000),
+		"commits":         committing(client(t, b)),
+		"transactions":    transacting(client(t, b, kgo.TransactionalID("ledger"))),
+		"groups":          joining(b, kadm.NewClient(cl)),
+	}
+}
+
+// soakOneBroker starts a broker, and writes twenty times its capacity.
+func soakOneBroker(t *testing.T, b *proc.Broker, capacity int64) {
+	b.Env = []string{heapLimit}
+	b.Restart(t)
+	steps, calls := mixedLoad(t, b, 1), map[string]*int{}
+	runSteps(t, steps, calls, 4*capacity)
+	early := heapBesideRecords(t, b)
+	runSteps(t, steps, calls, 16*capacity)
+	late := heapBesideRecords(t, b)
+
+	for name, n := range calls {
+		t.Logf("%s: %d calls", name, *n)
+	}
+	peak := b.PeakMemory(t)
+	t.Logf("heap beside the records: %d KiB, then %d KiB; peak memory: %d MiB", early>>10, late>>10, peak/mib)
+	if late > early+8*mib {
+		t.Errorf("heap beside the records: grew from %d to %d bytes, want at most 8 MiB more", early, late)
+	}
+	if peak > maxResident {
+		t.Errorf("peak memory: got %d MiB, want at most %d", peak/mib, maxResident/mib)
 	}
 }
 
