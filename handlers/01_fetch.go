@@ -469,6 +469,7 @@ func (f *fetchCall) respond() {
 		return
 	}
 
+	sent := f.r.Conn.Client().Fetching()
 	for i := range rows {
 		row := &rows[i]
 		if row.code == kerr.KafkaStorageError.Code && f.r.Version < storageErrorSince {
@@ -476,8 +477,10 @@ func (f *fetchCall) respond() {
 		}
 		if row.hasRecords() {
 			row.part.CountSent(row.read.Records.Bytes)
+			sent.Add(row.part.TopicID(), row.read.Records.Bytes)
 		}
 	}
+	sent.Flush()
 	f.memory.Responding()
 	body := f.body(sessionID, rows)
 	f.dropEntries()

@@ -11,6 +11,8 @@ import (
 // DescribeCluster (key 60).
 //
 //	v1  endpoint type; only BROKER is supported   v2  option to include fenced brokers
+//
+// On request, the response also has this broker's clients, in a tagged field of kbroker's own (clients.go).
 func (h *Handlers) describeCluster(r *wire.Request) {
 	req := r.Body.(*kmsg.DescribeClusterRequest)
 	resp := req.ResponseKind().(*kmsg.DescribeClusterResponse)
@@ -51,6 +53,9 @@ func (h *Handlers) describeCluster(r *wire.Request) {
 	}
 	if req.IncludeClusterAuthorizedOperations {
 		resp.ClusterAuthorizedOperations = h.clusterOperations(r)
+	}
+	if h.reportsClients(req) {
+		h.addClients(r, img, resp)
 	}
 	r.Reply(resp)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/kbroker/kbroker/cluster"
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/metadata/metadatatest"
+	"github.com/kbroker/kbroker/internal/base/clients"
 	"github.com/kbroker/kbroker/internal/base/logger"
 	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
@@ -79,7 +80,8 @@ func startNode(t testing.TB, paths []string, change func(*cluster.Config), setti
 		t.Fatal("the node stopped before it was ready:", err)
 	}
 	return node, &Handlers{
-		NodeID: 1, Metadata: node, Partitions: nodePartitions{node}, Replicas: node, Transactions: noCoordinator(t, node),
+		Clients: new(clients.Table),
+		NodeID:  1, Metadata: node, Partitions: nodePartitions{node}, Replicas: node, Transactions: noCoordinator(t, node),
 		Endpoints: testEndpoints{"PLAINTEXT": true}, Static: static, Log: log, Now: time.Now, Context: ctx,
 		Quorum: node.Quorum, DescribeQuorum: node.DescribeQuorum,
 	}, stop
@@ -102,7 +104,8 @@ func startAdmin(t testing.TB, settings ...string) *adminBroker {
 func (b *adminBroker) dial(listener string) net.Conn {
 	b.t.Helper()
 	l := testkit.Listen(b.t)
-	s := wire.New(wire.Config{APIs: WireAPIs(), Handle: b.h.Handle, Limits: wire.DefaultLimits(), Logger: b.h.Log})
+	s := wire.New(wire.Config{APIs: WireAPIs(), Handle: b.h.Handle, Limits: wire.DefaultLimits(), Logger: b.h.Log,
+		Clients: b.h.Clients})
 	ctx, stop := context.WithCancel(context.Background())
 	served := make(chan error, 1)
 	go func() { served <- s.Serve(ctx, []wire.Listener{{Name: listener, Net: l}}) }()

@@ -3,6 +3,7 @@ package handlers
 import (
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/internal/auth"
+	"github.com/kbroker/kbroker/internal/base/clients"
 	"github.com/kbroker/kbroker/wire"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -31,7 +32,10 @@ func (h *Handlers) may(r *wire.Request, op kmsg.ACLOperation, kind kmsg.ACLResou
 }
 
 func (h *Handlers) logDenial(r *wire.Request, op kmsg.ACLOperation, kind kmsg.ACLResourceType, name string) {
-	h.Denials.Log(r.Conn.Session(), kmsg.NameForKey(r.Key), op, kind, name)
+	request := kmsg.NameForKey(r.Key)
+	h.Denials.Log(r.Conn.Session(), request, op, kind, name)
+	r.Conn.Client().Failed(clients.Failure{Time: r.Received, Request: request, Operation: op, ResourceType: kind,
+		Resource: name})
 }
 
 // hasPermission is like may, for a check that denies nothing: it filters a list, computes authorized operations, or has

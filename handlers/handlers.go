@@ -35,6 +35,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/quorum"
 	"github.com/kbroker/kbroker/internal/auth/audit"
 	"github.com/kbroker/kbroker/internal/auth/quota"
+	"github.com/kbroker/kbroker/internal/base/clients"
 	"github.com/kbroker/kbroker/internal/config"
 	"github.com/kbroker/kbroker/internal/ingest"
 	"github.com/kbroker/kbroker/internal/txncoord"
@@ -74,6 +75,8 @@ type Handlers struct {
 	Authorizer Authorizer
 	// Denials logs the requests that the Authorizer denies. It may be nil.
 	Denials *audit.Denials
+	// Clients is the table of the server for clients. If it is nil, DescribeCluster doesn't report any.
+	Clients *clients.Table
 	// DeleteRecordsLevel is the level at which DeleteRecords logs its deletions.
 	DeleteRecordsLevel slog.Level
 	// StaticUsers are the users defined by --user. Changing their passwords requires a restart.

@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/base/clients"
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/wire"
@@ -45,6 +46,7 @@ var produceGroups = sync.Pool{New: func() any { return new(produceGroup) }}
 func (h *Handlers) producePipelined(r *wire.Request) (later *wire.Request) {
 	group := produceGroups.Get().(*produceGroup)
 	calls, appends := group.calls[:0], group.appends[:0]
+	produced := r.Conn.Client().Producing()
 
 	for r != nil {
 		alone := mustProduceAlone(r)
@@ -61,7 +63,8 @@ func (h *Handlers) producePipelined(r *wire.Request) (later *wire.Request) {
 		r = r.NextPipelined()
 	}
 
-	group.appendAll(appends)
+	group.appendAll(appends, &produced)
+	produced.Flush()
 
 	for i := range calls {
 		calls[i].finish()
@@ -83,7 +86,7 @@ func mustProduceAlone(r *wire.Request) bool {
 }
 
 // appendAll appends all batches, preserving the order within each partition (rule PROD-31 in kafka-rules.md).
-func (g *produceGroup) appendAll(appends []rowAppend) {
+func (g *produceGroup) appendAll(appends []rowAppend, produced *clients.Tally) {
 	singlePartition := true // all batches are for the same partition
 	for i := range appends {
 		singlePartition = singlePartition && appends[i].part == appends[0].part
@@ -91,7 +94,8 @@ func (g *produceGroup) appendAll(appends []rowAppend) {
 
 	for i := range appends {
 		if !appends[i].taken {
-			g.appendToPartition(appends[i:], singlePartition)
+			bytes := g.appendToPartition(appends[i:], singlePartition)
+			produced.Add(appends[i].part.TopicID(), bytes)
 		}
 	}
 }
@@ -99,8 +103,9 @@ func (g *produceGroup) appendAll(appends []rowAppend) {
 // maxLookahead is how many batches appendToPartition scans to find more batches for the same partition.
 const maxLookahead = 32
 
-// appendToPartition appends the first batch, together with following ones that have the same partition and acks.
-func (g *produceGroup) appendToPartition(appends []rowAppend, singlePartition bool) {
+// appendToPartition appends the first batch, together with following ones that have the same partition and acks. It
+// returns the bytes that the log has taken.
+func (g *produceGroup) appendToPartition(appends []rowAppend, singlePartition bool) (bytes int64) {
 	part, acks := appends[0].part, appends[0].call.request().Acks
 	taken, requests := g.taken[:0], g.requests[:0]
 	for i := range min(len(appends), maxLookahead) {
@@ -122,11 +127,13 @@ func (g *produceGroup) appendToPartition(appends []rowAppend, singlePartition bo
 	part.AppendBatches(requests, results)
 	for i, a := range taken {
 		a.call.recordAppend(a.row, part, results[i])
+		bytes += int64(a.row.info.Bytes)
 	}
 
 	clear(taken)
 	clear(requests)
 	clear(results)
+	return bytes
 }
 
 // recordAppend records the result of an append in its response entry. With acks=all, a successful append becomes

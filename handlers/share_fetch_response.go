@@ -17,6 +17,7 @@ func (f *shareFetchCall) respond() {
 	var failed []share.Key
 	leaders := shareLeaders{img: f.h.Metadata.ApplyingImage()}
 	size, chunks := 64, 1
+	sent := f.r.Conn.Client().Fetching()
 	for i := range rows {
 		row := &rows[i]
 		if row.code != 0 {
@@ -25,9 +26,11 @@ func (f *shareFetchCall) respond() {
 		size += encodedShareRow + encodedShareTopic + encodedDelivery*len(row.fetched.Deliveries)
 		if n := len(row.fetched.Records.Chunks); n > 0 {
 			row.part.CountSent(row.fetched.Records.Bytes)
+			sent.Add(row.part.TopicID(), row.fetched.Records.Bytes)
 			chunks += n + 1
 		}
 	}
+	sent.Flush()
 	if len(failed) > 0 && f.epoch > 0 {
 		f.h.SharePartitions.MarkFailed(f.group, f.member, failed)
 	}

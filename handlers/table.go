@@ -115,7 +115,7 @@ func APIs() []API {
 		blocking(kmsg.AlterUserSCRAMCredentials, 0, 0, (*Handlers).alterUserScramCredentials).withElementBytes(1 << 10),
 		blocking(kmsg.DescribeQuorum, 0, 2, (*Handlers).describeQuorum).withElementBytes(1 << 10), // may query another broker
 		blocking(kmsg.UpdateFeatures, 0, 2, (*Handlers).updateFeatures),
-		api(kmsg.DescribeCluster, 0, 2, (*Handlers).describeCluster),
+		api(kmsg.DescribeCluster, 0, 2, (*Handlers).describeCluster).listing(listsClients),
 		api(kmsg.DescribeProducers, 0, 0, (*Handlers).describeProducers),
 		blocking(kmsg.UnregisterBroker, 0, 0, (*Handlers).unregisterBroker),
 		api(kmsg.DescribeTransactions, 0, 0, (*Handlers).describeTransactions).withElementBytes(1 << 10),

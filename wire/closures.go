@@ -137,6 +137,7 @@ func (c *Conn) reportClose(cause error) {
 	if remote := c.nc.RemoteAddr(); remote != nil {
 		closure.Remote = remote.String()
 	}
+	c.noteFailedLogin(cause, closure.Time)
 	log, suppressed := s.closures.add(closure)
 	if !log {
 		return

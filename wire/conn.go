@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/internal/auth"
+	"github.com/kbroker/kbroker/internal/base/clients"
 	"github.com/kbroker/kbroker/internal/base/held"
 	"github.com/kbroker/kbroker/wire/admission"
 )
@@ -28,6 +29,7 @@ type Conn struct {
 	socketless bool
 	ip         netip.Addr
 	session    atomic.Pointer[auth.Session] // only the reader goroutine changes the session
+	client     clients.Link
 
 	// readFn and writeFn are the method values c.readable and c.writable, which would otherwise be allocated for each use.
 	readFn, writeFn func(fd uintptr) bool
@@ -35,6 +37,7 @@ type Conn struct {
 	// The fields below are owned by the reader.
 	in              input
 	clientID        string      // client ID of the last request, reused to avoid an allocation
+	identified      bool        // identify has been called
 	workReservation reservation // memory reserved from workBudget while a large request is handled
 	workBudget      *budget     // Server.work, blockingWork or listingWork
 	readErr         error       // why readFn or onBytesRead stopped reading
@@ -285,6 +288,9 @@ func (c *Conn) teardown() {
 		c.callRecovering(f)
 	}
 	c.srv.responses.leaveLine(c)
+	if c.srv.clients != nil {
+		c.srv.clients.Detach(&c.client)
+	}
 	c.srv.remove(c)
 }
 

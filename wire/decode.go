@@ -208,8 +208,9 @@ func (c *Conn) parseRequest(frame []byte, now time.Time) (*Request, *servedAPI, 
 	if err != nil {
 		return nil, nil, nil, err
 	}
-	if string(h.clientID) != c.clientID { // unlike the assignment, the comparison doesn't allocate
+	if string(h.clientID) != c.clientID || !c.identified { // unlike the assignment, the comparison doesn't allocate
 		c.clientID = string(h.clientID)
+		c.identify()
 	}
 
 	a := c.srv.api(h.key)
@@ -240,6 +241,9 @@ func (r *Request) decode(a *servedAPI, body []byte) (err error) {
 	}
 	if err != nil {
 		return fmt.Errorf("%s version %d: %w", a.Name, r.Version, err)
+	}
+	if r.Key == apiVersionsKey {
+		r.Conn.noteSoftware(r)
 	}
 	return nil
 }

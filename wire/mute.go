@@ -85,6 +85,7 @@ func (r *Request) applyThrottle(resp kmsg.Response, b *Body) {
 	}
 
 	c := r.Conn
+	c.client.Throttled(millis)
 	until := c.srv.nanos() + millis*int64(time.Millisecond)
 	if until > c.mutedUntil.Load() {
 		c.mutedUntil.Store(until)

@@ -30,6 +30,7 @@ var (
 		"authenticated")
 	errAuthenticationTimeout = errors.New("SASL authentication timed out")
 	errSessionExpired        = errors.New("the SASL session expired, and the client did not re-authenticate")
+	errCredentials           = errors.New("authentication failed")
 	errMechanism             = errors.New("unsupported SASL mechanism")
 	errMechanismChanged      = errors.New("the client changed its SASL mechanism when it re-authenticated")
 )
@@ -214,6 +215,7 @@ func (l *saslSession) evaluateToken(token []byte, now time.Time) (challenge []by
 		session.ExpiresAt = now.Add(lifetime)
 	}
 	c.session.Store(&session)
+	c.identify()
 	l.sasl.Succeeded.Add(1)
 	l.state, l.exchange = authenticated, nil
 	l.stopTimeout()
@@ -224,7 +226,7 @@ func (l *saslSession) evaluateToken(token []byte, now time.Time) (challenge []by
 }
 
 func (l *saslSession) authenticationFailed(err error) error {
-	return fmt.Errorf("SASL %s authentication failed: %w", l.mechanism, err)
+	return fmt.Errorf("SASL %s %w: %w", l.mechanism, errCredentials, err)
 }
 
 // dottedPrincipal formats a principal as Type.Name, as Kafka does in its re-authentication error.
@@ -234,6 +236,7 @@ func dottedPrincipal(p auth.Principal) string { return p.Type + "." + p.Name }
 // response to r. Further input is discarded.
 func (l *saslSession) fail(r *Request, resp kmsg.Response, cause error) {
 	c := l.conn
+	cause = saslLoginError(cause, l.mechanism)
 	l.sasl.Failed.Add(1)
 	l.stopTimeout()
 	respond := func() { r.Close(cause) }

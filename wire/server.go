@@ -63,6 +63,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/kbroker/kbroker/internal/base/clients"
 	"github.com/kbroker/kbroker/internal/base/held"
 	"github.com/kbroker/kbroker/internal/base/yield"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -94,6 +95,8 @@ type Config struct {
 	// Listing, if set, is called for a client's request of an API with MayList. The request waits for the working memory
 	// of one that names all those elements, but is never rejected for them.
 	Listing func(kmsg.Request) Listing
+	// Clients, if set, gets a row for each client (clients.go).
+	Clients *clients.Table
 }
 
 // Server serves the Kafka protocol on any number of listeners.
@@ -112,6 +115,7 @@ type Server struct {
 	listingWork  budget // like work, for listings that don't block; produce and fetch requests don't wait behind them
 	buffers      buffers
 	closures     closureHistory
+	clients      *clients.Table // nil if there is none
 	hint         func(key, version int16) string
 	elements     func() int // Config.ClusterElements
 	listing      func(kmsg.Request) Listing
@@ -157,7 +161,7 @@ var ErrServed = errors.New("cannot start the server: it was already started or s
 func New(cfg Config) *Server {
 	s := &Server{
 		handler: cfg.Handle, observe: cfg.Observe, admit: cfg.Admit, hint: cfg.VersionHint, log: cfg.Logger,
-		elements: cfg.ClusterElements, listing: cfg.Listing,
+		elements: cfg.ClusterElements, listing: cfg.Listing, clients: cfg.Clients,
 		batches: newBatchPool(), clock: cfg.Now, short: cfg.Short,
 		conns: map[*Conn]struct{}{}, perIP: map[netip.Addr]int{}, perListener: map[string]int{}, stop: make(chan struct{}),
 		firstConn: make(chan struct{}, 1),

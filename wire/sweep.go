@@ -46,6 +46,10 @@ func (s *Server) sweepOnce() bool {
 		allowed = stallLimitsAfter(time.Duration(waited), limits)
 	}
 
+	if s.clients != nil {
+		s.clients.Advance(s.clock())
+	}
+
 	waitingReads, responseMemoryShort := s.responses.advanceLine()
 	s.logWaitingReads(now, waitingReads, limits)
 	readers := slowReaders{readsWait: waitingReads > 0}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/kbroker/kbroker/internal/auth"
+	"github.com/kbroker/kbroker/internal/base/clients"
 	"github.com/kbroker/kbroker/internal/base/tlsconn"
 )
 
@@ -94,7 +95,7 @@ func (s *secureConn) Read(p []byte) (int, error) {
 	if session == nil {
 		var err error
 		if session, err = s.handshake(); err != nil {
-			return 0, err
+			return 0, &loginError{error: err, name: clients.TLSHandshakeFailed}
 		}
 	}
 	return session.Read(p)

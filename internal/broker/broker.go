@@ -16,6 +16,7 @@ import (
 	"github.com/kbroker/kbroker/cluster/gossip"
 	"github.com/kbroker/kbroker/internal/auth/audit"
 	"github.com/kbroker/kbroker/internal/auth/sasl"
+	"github.com/kbroker/kbroker/internal/base/clients"
 	"github.com/kbroker/kbroker/internal/base/clock"
 	"github.com/kbroker/kbroker/internal/base/logger"
 	"github.com/kbroker/kbroker/internal/broker/listen"
@@ -70,6 +71,8 @@ type Broker struct {
 	settingUp atomic.Bool // set until the setup file has been applied at startup
 	// fewDescriptorsAt is when a new connection has last found few file descriptors free, or nil.
 	fewDescriptorsAt atomic.Pointer[time.Time]
+
+	clients clients.Table // who is connected; it outlasts a reset, like the connections
 
 	// These limit the log lines that clients can cause. Neither uses up the other's limit.
 	denials        *audit.Denials

@@ -56,6 +56,7 @@ func (s *state) newHandlers() {
 		StaticUsers: b.cfg.Users(),
 		Authorizer:  security.NewAuthorizer(b.cfg.Static, s.node),
 		Denials:     b.denials,
+		Clients:     &b.clients,
 	}
 	h.Ingest = b.ingest()
 	h.DiskLimit = s.node.DiskLimit()

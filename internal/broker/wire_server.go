@@ -29,6 +29,7 @@ func (b *Broker) newWireServer(ctx context.Context) error {
 		Observe:     b.http.Observe,
 		Admit:       b.admit,
 		Short:       b.shortOfResources,
+		Clients:     &b.clients,
 
 		ClusterElements: b.clusterElements,
 		Listing:         b.listing,
