@@ -32,6 +32,8 @@ type Completion struct {
 	Err     error
 	// Injected is set by an interceptor that has put an error into the response, for the observer.
 	Injected *Injection
+	// Effects is what else faults and scenarios have done, likewise.
+	Effects Effects
 
 	r        *Request
 	resp     kmsg.Response // nil if the response is already encoded in body, or there is none

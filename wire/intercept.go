@@ -98,7 +98,9 @@ func (p *filteredInterceptor) forKey(key int16) Interceptor {
 type interception struct {
 	hooks []func(*Completion)
 	note  any // see Request.SetNote
-	timer *time.Timer
+	// delivery is nil unless the observer tracks it.
+	delivery *Delivery
+	timer    *time.Timer
 	// unregister, if set, removes the callback from the context that was passed to ReleaseWhenDone.
 	unregister  func() bool
 	hooksCalled bool // the hooks have been called, or are about to be

@@ -101,6 +101,13 @@ func (c *Conn) pop() {
 	if hasResponse && r.Key != apiVersionsKey {
 		c.served = true
 	}
+	if r.state.interception != nil {
+		state := Unsent
+		if hasResponse && !c.dead {
+			state = Sent
+		}
+		r.endDelivery(state)
+	}
 
 	c.queued--
 	c.retainedBytes -= r.state.retainedBytes

@@ -313,6 +313,7 @@ func (r *Request) drop() {
 	r.state.body = Body{}
 	if r.state.interception != nil {
 		r.state.interception.stopWaiting()
+		r.endDelivery(Unsent)
 	}
 	r.releaseMemory()
 	c.mu.Unlock()

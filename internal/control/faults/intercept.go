@@ -153,6 +153,9 @@ func (c *action) apply(q *request, r *wire.Request, handle func(*wire.Request), 
 	}
 	r.OnCompletion(func(a *wire.Completion) {
 		a.ReleaseWhenDone(c.ctx)
+		if c.Throttle > 0 {
+			a.Effects |= wire.Throttled
+		}
 		switch {
 		case c.Close == After:
 			beforeClose()
@@ -160,12 +163,13 @@ func (c *action) apply(q *request, r *wire.Request, handle func(*wire.Request), 
 		case a.Outcome != wire.Replied: // there is no response to delay
 		case c.NoAnswer:
 			a.Withhold()
+			a.Effects |= wire.Withheld
 		case c.bandwidth != nil:
-			a.Delay(c.delay + c.bandwidth.send(time.Now(), int64(r.Bytes)+a.Size()))
+			Delay(a, c.delay+c.bandwidth.send(time.Now(), int64(r.Bytes)+a.Size()))
 		case c.code != 0 && q.fromBroker && isFetch(q.api):
-			a.Delay(max(c.delay, followerBackoff))
+			Delay(a, max(c.delay, followerBackoff))
 		default:
-			a.Delay(c.delay)
+			Delay(a, c.delay)
 		}
 	})
 	if c.code != 0 {
@@ -173,4 +177,12 @@ func (c *action) apply(q *request, r *wire.Request, handle func(*wire.Request), 
 		return
 	}
 	handle(r)
+}
+
+// Delay delays a response, and tells the request log that the delay is injected.
+func Delay(a *wire.Completion, d time.Duration) {
+	if d > 0 {
+		a.Delay(d)
+		a.Effects |= wire.Delayed
+	}
 }

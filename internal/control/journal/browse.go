@@ -45,9 +45,22 @@ func (e Entry) Closed() bool { return e.e.end == wire.Closed }
 // Injected returns the error code that a fault or scenario has injected into the response, or 0.
 func (e Entry) Injected() int16 { return e.e.injected }
 
-// Failed reports whether the response has an error, or the broker closed the connection instead of responding.
+// Failed reports whether the client got an error, or the broker has closed the connection or withheld the response.
 func (e Entry) Failed() bool {
-	return e.Closed() || len(errorsOf(e.e.decodeResponse())) > 0
+	o := e.e.outcome()
+	return o.unanswered == closed || o.unanswered == withheld || len(errorsOf(e.e.sentResponse(o))) > 0
+}
+
+// Slowed reports whether a fault or scenario has delayed the response or throttled the client.
+func (e Entry) Slowed() bool { return e.e.effects&(wire.Delayed|wire.Throttled) != 0 }
+
+// Pending reports whether the request is still in its connection's queue, so that Show may return something else later.
+func (e Entry) Pending() bool {
+	if e.e.delivery == nil {
+		return false
+	}
+	state, _ := e.e.delivery.State()
+	return state == wire.Queued || state == wire.Held
 }
 
 // Rows lists the topics, partitions and groups that the request and response refer to. Topic IDs are resolved to names.

@@ -63,17 +63,19 @@ type Journal struct {
 // New returns an empty Journal.
 func New() *Journal { return &Journal{} }
 
-// entry is a completed request. It is immutable.
+// entry is a completed request. It is immutable, but its response may have yet to be sent (outcome.go).
 type entry struct {
 	number       uint64
 	time         time.Time
-	took         time.Duration
+	took         time.Duration // until the response was ready
 	broker       int32
 	key, version int16
 	injected     int16 // the error that a fault or scenario has injected, or 0
+	effects      wire.Effects
 	clientID     string
 	client       *client
 	end          wire.Outcome
+	delivery     *wire.Delivery // nil if it isn't tracked
 	request      body
 	response     body
 }
@@ -87,7 +89,7 @@ type body struct {
 }
 
 // size estimates the memory used by an entry.
-func (e *entry) size() int { return 250 + len(e.request.bytes) + len(e.response.bytes) }
+func (e *entry) size() int { return 300 + len(e.request.bytes) + len(e.response.bytes) }
 
 // buffer is one buffer of the journal: the latest requests of some APIs, oldest first.
 type buffer struct {

@@ -32,7 +32,10 @@ func (j *Journal) Lines(v View, n int) (lines []string) {
 }
 
 func (e *entry) routine() bool {
-	if !frequent[e.key] || e.key == int16(kmsg.Produce) || e.key == int16(kmsg.ShareAcknowledge) || e.end == wire.Closed {
+	if !frequent[e.key] || e.key == int16(kmsg.Produce) || e.key == int16(kmsg.ShareAcknowledge) {
+		return false
+	}
+	if e.end == wire.Closed || e.effects&wire.Withheld != 0 {
 		return false
 	}
 	resp := e.decodeResponse()
@@ -66,11 +69,25 @@ func (e *entry) line(names TopicNames) string {
 			}
 		}
 	}
-	var outcome []string
-	for _, code := range errorsOf(e.decodeResponse()) {
-		outcome = append(outcome, message.ErrorName(code))
-	}
 	return fmt.Sprintf("%s %s: %s: %s", e.time.Format("15:04:05.000"), cmp.Or(e.clientID, e.client.address),
-		strings.TrimSpace(message.APIName(e.key)+" "+strings.Join(about, ", ")),
-		cmp.Or(strings.Join(outcome, ", "), unanswered(e.end), "ok"))
+		strings.TrimSpace(message.APIName(e.key)+" "+strings.Join(about, ", ")), e.result(names))
+}
+
+// result describes what the client got.
+func (e *entry) result(names TopicNames) string {
+	o := e.outcome()
+	resp := e.sentResponse(o)
+	var errors []string
+	for _, code := range errorsOf(resp) {
+		errors = append(errors, message.ErrorName(code))
+	}
+
+	result := cmp.Or(strings.Join(errors, ", "), o.unanswered, "ok")
+	if effects := e.injectedEffects(); len(effects) > 0 {
+		result += ", injected " + strings.Join(effects, " and ")
+	}
+	if offsets := offsetsOf(e.decodeRequest(), resp, names); offsets != "" {
+		result += " (" + offsets + ")"
+	}
+	return result
 }

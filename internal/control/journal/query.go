@@ -193,15 +193,15 @@ func (j *Journal) Clients() []Client {
 	entries, _ := j.read(new(reader))
 	type identity struct{ id, software, version, user, host string }
 	identify := func(c *client) identity {
-		return identity{c.id, c.software, c.version, c.user(), c.host()}
+		return identity{c.id, c.software.Name, c.software.Version, c.user(), c.host()}
 	}
 	found := map[identity]*Client{}
 	j.mu.Lock()
 	for _, c := range j.clients {
 		is := identify(c)
 		if found[is] == nil {
-			found[is] = &Client{ClientID: c.id, Software: c.software, Version: c.version, User: c.user(), APIs: []string{},
-				Groups: []string{}}
+			found[is] = &Client{ClientID: c.id, Software: c.software.Name, Version: c.software.Version, User: c.user(),
+				APIs: []string{}, Groups: []string{}}
 		}
 		found[is].Addresses = append(found[is].Addresses, c.address)
 	}

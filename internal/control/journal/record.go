@@ -1,12 +1,13 @@
 package journal
 
 import (
+	"errors"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/kbroker/kbroker/internal/auth"
+	"github.com/kbroker/kbroker/internal/base/clients"
 	"github.com/kbroker/kbroker/internal/control/message"
 	"github.com/kbroker/kbroker/wire"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -36,6 +37,10 @@ func (j *Journal) Observer(broker int32) func(*wire.Request) {
 			if a.Injected != nil {
 				e.injected = a.Injected.Code
 			}
+			e.effects = a.Effects
+			if errors.Is(a.Err, wire.ErrInjected) {
+				e.effects |= wire.ConnectionClosed
+			}
 			if tooLargeToDecode(e.key, a) {
 				e.response = body{omitted: true}
 			} else if resp, err := a.Outline(outlineBytes); resp != nil && err == nil {
@@ -43,6 +48,7 @@ func (j *Journal) Observer(broker int32) func(*wire.Request) {
 			}
 			j.add(e)
 		})
+		e.delivery = r.TrackDelivery()
 		r.SetNote(e)
 	}
 }
@@ -75,17 +81,18 @@ func encode(m message.Message) body {
 // client identifies the peer of a connection. It is immutable, and is replaced when a later request provides more
 // information.
 type client struct {
-	id, software, version, address string
-	session                        *auth.Session
+	id, address string
+	software    clients.Software
+	session     *auth.Session
 }
 
 // clientOf returns the sender of a request.
 func (j *Journal) clientOf(r *wire.Request) *client {
 	conn := r.Conn
-	hello, isHello := r.Body.(*kmsg.ApiVersionsRequest)
+	software := conn.Client().Software()
 	j.mu.Lock()
 	known := j.clients[conn]
-	if known != nil && known.id == r.ClientID && known.session == conn.Session() && !isHello {
+	if known != nil && known.id == r.ClientID && known.session == conn.Session() && known.software == software {
 		j.mu.Unlock()
 		return known
 	}
@@ -95,10 +102,7 @@ func (j *Journal) clientOf(r *wire.Request) *client {
 	} else {
 		c.address = conn.RemoteAddr().String()
 	}
-	c.id, c.session = r.ClientID, conn.Session()
-	if isHello && r.Version >= 3 {
-		c.software, c.version = strings.Clone(hello.ClientSoftwareName), strings.Clone(hello.ClientSoftwareVersion)
-	}
+	c.id, c.session, c.software = r.ClientID, conn.Session(), software
 	if j.clients == nil {
 		j.clients = map[*wire.Conn]*client{}
 	}

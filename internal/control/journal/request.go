@@ -8,7 +8,6 @@ import (
 
 	"github.com/kbroker/kbroker/internal/auth"
 	"github.com/kbroker/kbroker/internal/control/message"
-	"github.com/kbroker/kbroker/wire"
 )
 
 // Request is a client request and its outcome.
@@ -25,11 +24,12 @@ type Request struct {
 	Address         string `json:"address" jsonschema:"the client's address, as HOST:PORT"`
 	User            string `json:"user,omitempty"`
 
-	Took time.Duration `json:"took" jsonschema:"time from arrival to response"`
+	Took time.Duration `json:"took" jsonschema:"time from arrival until the response was sent; without a response, until the request ended, or until now"`
 	// Unanswered is empty if there is a response.
-	Unanswered string   `json:"unanswered,omitempty" jsonschema:"why there was no response: notWanted (acks=0), closed (by the broker) or disconnected"`
+	Unanswered string   `json:"unanswered,omitempty" jsonschema:"why there was no response: notWanted (acks=0), closed (by the broker), disconnected, withheld (by a fault) or waiting (it, or an earlier response on the connection, is still held back)"`
 	Errors     []string `json:"errors,omitempty" jsonschema:"the distinct error names in the response"`
 	Injected   string   `json:"injected,omitempty" jsonschema:"the one of these errors that a fault or scenario has injected"`
+	Effects    []string `json:"effects,omitempty" jsonschema:"what else a fault or scenario has injected: delay, throttle, noAnswer, close, or change (of the request or response)"`
 
 	Request  json.RawMessage `json:"request,omitempty" jsonschema:"the request's fields by name, with sizes and offsets in place of record batches"`
 	Response json.RawMessage `json:"response,omitempty" jsonschema:"the response's fields, in the same form"`
@@ -37,12 +37,14 @@ type Request struct {
 
 // show returns an entry in readable form, with at most the given number of records in the request and in the response.
 func (e *entry) show(names TopicNames, records int) Request {
+	o := e.outcome()
 	r := Request{
 		Number: e.number, Time: e.time, Broker: e.broker, API: message.APIName(e.key), Version: e.version,
-		ClientID: e.clientID, Software: e.client.software, SoftwareVersion: e.client.version, Address: e.client.address,
-		User: e.client.user(), Took: e.took, Unanswered: unanswered(e.end),
+		ClientID: e.clientID, Software: e.client.software.Name, SoftwareVersion: e.client.software.Version,
+		Address: e.client.address, User: e.client.user(), Took: o.took, Unanswered: o.unanswered,
+		Effects: e.injectedEffects(),
 	}
-	resp := e.decodeResponse()
+	resp := e.sentResponse(o)
 	for _, code := range errorsOf(resp) {
 		r.Errors = append(r.Errors, message.ErrorName(code))
 		if code == e.injected {
@@ -50,22 +52,11 @@ func (e *entry) show(names TopicNames, records int) Request {
 		}
 	}
 	view := message.View{TopicName: names, Records: records}
-	r.Request, r.Response = e.request.show(view, e.decodeRequest()), e.response.show(view, resp)
-	return r
-}
-
-// unanswered returns why a request has no response, or "".
-func unanswered(end wire.Outcome) string {
-	switch end {
-	case wire.NoReplyExpected:
-		return "notWanted"
-	case wire.Closed:
-		return "closed"
-	case wire.Disconnected:
-		return "disconnected"
-	case wire.Replied:
+	r.Request = e.request.show(view, e.decodeRequest())
+	if o.unanswered == "" {
+		r.Response = e.response.show(view, resp)
 	}
-	return ""
+	return r
 }
 
 func (b *body) show(view message.View, m message.Message) json.RawMessage {

@@ -58,6 +58,13 @@ func summarize(records []byte) summary {
 	}
 }
 
+// OffsetRange returns the first and last offset of the complete batches in a records field, or in its summary. known is
+// false if there are none, or only their size is known.
+func OffsetRange(records []byte) (first, last int64, known bool) {
+	s := summarize(records)
+	return s.FirstOffset, s.LastOffset, s.Batches > 0
+}
+
 // Condense returns a copy of m in which record batches that are larger than keep bytes are replaced by a summary. If
 // there are none, it returns m itself. If a response holds only a placeholder for its records (see wire.RecordBytes),
 // the summary contains only their byte count. The copy shares memory with m, which is not modified.

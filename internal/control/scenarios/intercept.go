@@ -48,9 +48,9 @@ func (l *List) Interceptor(topics traffic.Topics) wire.Interceptor {
 				r.OnCompletion(shortenHeartbeatInterval)
 			}
 		case *kmsg.SyncGroupRequest:
-			l.onSync(active, req)
+			l.onSync(active, r, req)
 		case *kmsg.OffsetCommitRequest, *kmsg.TxnOffsetCommitRequest:
-			l.onCommit(active, req, topics)
+			l.onCommit(active, r, req, topics)
 		}
 		handle(r)
 	}
@@ -87,7 +87,7 @@ func (l *List) onFetch(atRequest *run, r *wire.Request, req *kmsg.FetchRequest, 
 
 func (r *run) delay(a *wire.Completion, h hold) {
 	if h.limit > 0 {
-		a.Delay(h.limit)
+		faults.Delay(a, h.limit)
 		a.ReleaseWhenDone(r.gates[h.gate].ctx)
 	}
 }
@@ -104,6 +104,7 @@ func omitRecords(a *wire.Completion, omitted traffic.Partition, topics traffic.T
 			if p := &t.Partitions[i]; topics.Partition(t.Topic, t.TopicID, p.Partition) == omitted {
 				p.RecordBatches = []byte{}
 				p.AbortedTransactions = nil
+				a.Effects |= wire.Changed
 			}
 		}
 	}
@@ -119,13 +120,20 @@ func (l *List) onHeartbeat(active *run, r *wire.Request, group, memberID string)
 
 func shortenHeartbeatInterval(a *wire.Completion) {
 	resp, _ := a.Response()
-	if heartbeat, ok := resp.(*kmsg.ConsumerGroupHeartbeatResponse); ok {
-		heartbeat.HeartbeatIntervalMillis = min(heartbeat.HeartbeatIntervalMillis, fastHeartbeatMillis)
+	heartbeat, ok := resp.(*kmsg.ConsumerGroupHeartbeatResponse)
+	if ok && heartbeat.HeartbeatIntervalMillis > fastHeartbeatMillis {
+		heartbeat.HeartbeatIntervalMillis = fastHeartbeatMillis
+		a.Effects |= wire.Changed
 	}
 }
 
+// markChanged tells the request log that the handler gets another request than the client has sent.
+func markChanged(r *wire.Request) {
+	r.OnCompletion(func(a *wire.Completion) { a.Effects |= wire.Changed })
+}
+
 // onSync removes the partitions that are away from the assignment of a classic group's leader.
-func (l *List) onSync(active *run, req *kmsg.SyncGroupRequest) {
+func (l *List) onSync(active *run, r *wire.Request, req *kmsg.SyncGroupRequest) {
 	if len(req.GroupAssignment) == 0 {
 		return
 	}
@@ -134,6 +142,7 @@ func (l *List) onSync(active *run, req *kmsg.SyncGroupRequest) {
 	if len(away) == 0 {
 		return
 	}
+	markChanged(r)
 	for i := range req.GroupAssignment {
 		encoded := &req.GroupAssignment[i].MemberAssignment
 		a := kmsg.NewConsumerMemberAssignment()
@@ -152,10 +161,13 @@ func (l *List) onSync(active *run, req *kmsg.SyncGroupRequest) {
 	}
 }
 
-func (l *List) onCommit(active *run, req kmsg.Request, topics traffic.Topics) {
+func (l *List) onCommit(active *run, r *wire.Request, req kmsg.Request, topics traffic.Topics) {
 	c := traffic.CommitOf(req, topics)
 	var replaced traffic.Offsets
 	l.step(active, func() { replaced = active.script.commit(c) })
+	if len(replaced) > 0 {
+		markChanged(r)
+	}
 	traffic.EachCommitted(req, topics, func(p traffic.Partition, offset *int64) {
 		if instead, ok := replaced[p]; ok {
 			*offset = instead
