@@ -125,6 +125,7 @@ func TestReport_lists_the_members_that_expired_or_left(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := kbrokertest.Start(t, kbrokertest.Topic("orders", 1))
+			b.ProduceText(t, "orders", "unread") // without lag, a member that has left is omitted
 			join := func(id string) *kgo.Client {
 				cl := testkit.ClientOf(t, b.Addr(), append(protocol.opts, kgo.ClientID(id), kgo.ConsumeTopics("orders"))...)
 				b.Wait(t, kbrokertest.Group("billing").Stable().Members(1).Assigned(1))

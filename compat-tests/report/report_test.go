@@ -220,7 +220,8 @@ func TestReport_has_no_errors_in_a_healthy_suite(t *testing.T) {
 				for _, protocol := range []string{"classic", "consumer", "classic", "consumer"} {
 					f.run("healthy", "group.protocol="+protocol)
 					expect.Equal(f.t, protocol+": errors", f.section(errorsTitle)+f.section(closuresTitle), "")
-					f.awaitLine(membersTitle, `billing: shop left.* \(1 time\)`)
+					f.Wait(f.t, kbrokertest.Group("billing").Members(0))
+					expect.Equal(f.t, protocol+": members", f.section(membersTitle), "")
 					f.Reset(f.t)
 				}
 			})

@@ -50,12 +50,17 @@ func (c *Control) Report(ctx context.Context, _ rest.Nothing) (Report, error) {
 	topics, _ := c.ListTopics(ctx, TopicFilter{}) // neither call can fail
 	groups, _ := c.ListGroups(ctx, rest.Nothing{})
 	brokers := c.cfg.Brokers()
+	for i := range groups {
+		_, _, coordinator := describeGroup(brokers, groups[i].ID)
+		c.addSubscribedTopics(ctx, &groups[i], brokers, coordinator, countedLag, nil)
+	}
+
 	found := c.Incidents().All(c.topicsOf(brokers))
 	sectionIfAny("errors that clients got", errorLines(found.Errors))
 	sectionIfAny("schemas that the registry rejected", rejectedSchemaLines(found.RejectedSchemas))
 	sectionIfAny("connections closed by the broker", closureLines(c.cfg.States.Closures()))
 	sectionIfAny("auto-created topics", createdTopicLines(ctx, brokers, found.CreatedTopics))
-	sectionIfAny("members that expired or left", departureLines(found.Departures))
+	sectionIfAny("members that expired or left", departureLines(notableDepartures(found, groups, brokers)))
 
 	for _, broker := range c.listBrokers() {
 		if broker.State != BrokerRunning {
@@ -65,10 +70,6 @@ func (c *Control) Report(ctx context.Context, _ rest.Nothing) (Report, error) {
 	sectionIfAny("scenarios", scenarioLines(c.scenarios.All()))
 	sectionIfAny("warnings", warningLines(c.warnings.All()))
 	sectionIfAny("readers without a group", staleReaderLines(c.cfg.States.StaleReaders()))
-	for i := range groups {
-		_, _, coordinator := describeGroup(brokers, groups[i].ID)
-		c.addSubscribedTopics(ctx, &groups[i], brokers, coordinator, countedLag, nil)
-	}
 	if len(brokers) == 0 {
 		b.WriteString("topics and groups: unknown, because no broker is running\n")
 	} else {

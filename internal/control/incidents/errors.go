@@ -36,6 +36,8 @@ func IsRoutine(api, code int16) bool {
 		return true
 	case kerr.FetchSessionIDNotFound.Code: // each reset ends the sessions of consumers that keep running
 		return true
+	case kerr.GroupIDNotFound.Code: // an admin client then describes the group as a classic one
+		return api == int16(kmsg.ConsumerGroupDescribe)
 	case kerr.UnknownMemberID.Code:
 		return api != int16(kmsg.OffsetCommit) && api != int16(kmsg.TxnOffsetCommit)
 	}
