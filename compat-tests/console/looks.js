@@ -12,6 +12,7 @@ const views = [
   ["partitions", "topics/payments?tab=partitions", "End offset"],
   ["groups", "groups", "Stalled"],
   ["group", "groups/billing", "No progress"],
+  ["clients", "clients", "shipping-1"],
   ["requests", "requests", "OffsetCommit"],
   ["brokers", "brokers", "Directory"],
   ["tests", "tests", "There are no snapshots"],

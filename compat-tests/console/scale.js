@@ -95,7 +95,7 @@ export async function oddRecords(open) {
   assert.equal(await page.locator("h1").textContent(), markup);
   await stayedText();
   await stage("ask-oddly");
-  await page.goto(`${shop}/#/requests?tab=clients`);
+  await page.goto(`${shop}/#/clients`);
   await follow(page, markup);
   await sees(page, "ListGroups", "tbody");
   await stayedText();

@@ -25,6 +25,7 @@ func TestEachCallNeedsKafkasPermissions(t *testing.T) {
 		for _, c := range []struct{ call, needs string }{
 			{"GET topic?topic=orders", "DESCRIBE TOPIC orders"},
 			{"GET topic/readers?topic=orders", "DESCRIBE TOPIC orders"},
+			{"GET topic/producers?topic=orders", "DESCRIBE TOPIC orders,DESCRIBE" + cluster},
 			{"GET topic/settings?topic=orders", "DESCRIBE_CONFIGS TOPIC orders"},
 			{`POST topic/settings?topic=orders {"name": "retention.ms"}`, "ALTER_CONFIGS TOPIC orders"},
 			{`POST topic/partitions?topic=orders {"count": 2}`, "ALTER TOPIC orders"},
@@ -44,7 +45,8 @@ func TestEachCallNeedsKafkasPermissions(t *testing.T) {
 			{"POST topic/empty?topic=orders", "DELETE TOPIC orders"},
 			{"DELETE topic?topic=orders", "DELETE TOPIC orders"},
 			{"GET disks", "DESCRIBE" + cluster}, {"GET users", "DESCRIBE" + cluster}, {"GET rights", "DESCRIBE" + cluster},
-			{"GET requests", "ALTER" + cluster}, {"GET request?number=1", "ALTER" + cluster}, {"GET clients", "ALTER" + cluster},
+			{"GET requests", "ALTER" + cluster}, {"GET request?number=1", "ALTER" + cluster},
+			{"GET requests/revised?number=1", "ALTER" + cluster}, {"GET clients", "DESCRIBE" + cluster},
 		} {
 			needs := strings.Split(c.needs, ",")
 			for i := range needs {
@@ -106,7 +108,8 @@ func TestAboutListsTheAvailableFeatures(t *testing.T) {
 		f.cfg.Journal, f.cfg.Registry, f.cfg.Authorizer, f.cfg.Users = nil, nil, false, []string{"alice"}
 		f.serve(httpauth.Config{})
 		f.expect("GET about", `{"tests": false, "schemas": false, "follows": true, "security": true}`)
-		f.rejects(http.StatusNotFound, "GET requests", "GET clients")
+		f.rejects(http.StatusNotFound, "GET requests")
+		f.expectColumn("GET clients?q=kbroker-console", "clientId", "kbroker-console")
 	})
 }
 

@@ -107,6 +107,7 @@ func (c *Console) routes() http.Handler {
 	shows("GET /ui/api/topic/problems", (*call).showTopicProblems)
 	shows("GET /ui/api/topic/settings", (*call).showSettings)
 	shows("GET /ui/api/topic/readers", (*call).showConsumers)
+	shows("GET /ui/api/topic/producers", (*call).showProducers)
 	changes("POST /ui/api/topics", (*call).createTopic)
 	changes("DELETE /ui/api/topic", (*call).deleteTopic)
 	changes("POST /ui/api/topic/settings", (*call).changeSetting)
@@ -131,6 +132,7 @@ func (c *Console) routes() http.Handler {
 	changes("DELETE /ui/api/group", (*call).deleteGroup)
 
 	shows("GET /ui/api/requests", (*call).listRequests)
+	shows("GET /ui/api/requests/revised", (*call).reviseRequests)
 	shows("GET /ui/api/request", (*call).showRequest)
 	shows("GET /ui/api/clients", (*call).listClients)
 	shows("GET /ui/api/words", (*call).formChoices)
@@ -200,12 +202,14 @@ func (c *call) features() any {
 		Admin     bool     `json:"admin"`
 		Follows   bool     `json:"follows"`
 		Links     bool     `json:"links"`
+		Clients   bool     `json:"clients"`
 		// Restricted is set if ACLs may hide topics and groups from the caller.
 		Restricted bool `json:"restricted"`
 	}{Version: c.cfg.Version, Node: c.cfg.NodeID, Session: c.id, Writes: c.cfg.Writes,
 		Addresses: append([]string{}, c.cfg.Addresses()...), Schemas: c.cfg.Registry != nil,
 		Security: len(c.cfg.Users) > 0 || c.cfg.Authorizer || img.NumACLs() > 0}
 	about.Admin = c.isAdmin()
+	about.Clients = c.caller.MayOnCluster(kmsg.ACLOperationDescribe)
 	about.Restricted = c.cfg.Authorizer && c.caller.LoggedIn
 	about.Tests = c.cfg.Journal != nil && about.Admin
 	about.Follows = c.cfg.Follows && c.caller.MayAdminister(config.APILinks)

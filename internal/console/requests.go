@@ -59,10 +59,13 @@ type requestRow struct {
 	journal.Request
 	Topics []string `json:"topics"`
 	Groups []string `json:"groups"`
+	// Pending is set if the row may still change. The page then asks for it again.
+	Pending bool `json:"pending,omitempty"`
 }
 
 func describeRequest(e journal.Entry, records int) requestRow {
-	row := requestRow{e.Show(records), []string{}, []string{}}
+	row := requestRow{Pending: e.Pending(), Topics: []string{}, Groups: []string{}}
+	row.Request = e.Show(records) // after Pending, so that a row that isn't pending is final
 	note := func(names *[]string, name string) {
 		if name != "" && len(*names) < rowNames && !slices.Contains(*names, name) {
 			*names = append(*names, name)
@@ -81,7 +84,8 @@ func isPolling(e journal.Entry) bool {
 }
 
 // listRequests returns the latest requests with numbers between the "after" and "before" parameters, without their
-// bodies. Successful fetches and heartbeats are omitted unless the "polls" or "api" parameter is set.
+// bodies. Fetches and heartbeats that have neither failed nor been slowed are omitted unless the "polls" or "api"
+// parameter is set.
 func (c *call) listRequests() (any, error) {
 	f := journal.Filter{API: c.query.Get("api"), ClientID: c.query.Get("client"), Topic: c.query.Get("topic"),
 		Group: c.query.Get("group")}
@@ -111,14 +115,14 @@ func (c *call) listRequests() (any, error) {
 		if tooNew || !e.Matches() {
 			continue
 		}
-		onlyIfFailed := failedOnly || (isPolling(e) && !withPolls)
+		onlyIfFailed := failedOnly || (isPolling(e) && !withPolls && !e.Slowed())
 		if onlyIfFailed && !e.Failed() {
 			continue
 		}
 
 		row := describeRequest(e, 0)
 		if len(words) > 0 && !words.matches(row.API, row.ClientID, row.User, row.Address, strings.Join(row.Errors, " "),
-			string(row.Request.Request), string(row.Response)) {
+			strings.Join(row.Effects, " "), string(row.Request.Request), string(row.Response)) {
 			continue
 		}
 		found.More = len(found.Rows) == pageRows
@@ -129,6 +133,32 @@ func (c *call) listRequests() (any, error) {
 		found.Rows = append(found.Rows, row)
 	}
 	return found, nil
+}
+
+// reviseRequests returns the rows of up to a page of requests again, by their numbers.
+func (c *call) reviseRequests() (any, error) {
+	entries, err := c.requests(journal.Filter{})
+	if err != nil {
+		return nil, err
+	}
+	wanted := map[uint64]bool{}
+	for _, given := range c.query["number"] {
+		number, err := strconv.ParseUint(given, 10, 64)
+		if err != nil || len(wanted) == pageRows {
+			return nil, invalid("number must be a non-negative integer, and be given at most %d times", pageRows)
+		}
+		wanted[number] = true
+	}
+
+	rows := []requestRow{}
+	for e := range entries {
+		if wanted[e.Number] {
+			row := describeRequest(e, 0)
+			row.Request.Request, row.Response = nil, nil
+			rows = append(rows, row)
+		}
+	}
+	return rows, nil
 }
 
 func (c *call) showRequest() (any, error) {
@@ -158,17 +188,6 @@ func (c *call) showRequest() (any, error) {
 	}
 	return nil, statusErrorf(http.StatusNotFound,
 		"request %d is no longer available: the request log keeps only recent requests", number)
-}
-
-func (c *call) listClients() (any, error) {
-	if err := c.authorizeRequestLog(); err != nil {
-		return nil, err
-	}
-	words := c.search()
-	return pageOf(c, slices.DeleteFunc(c.cfg.Journal.Clients(), func(client journal.Client) bool {
-		return !words.matches(slices.Concat([]string{client.ClientID, client.Software, client.User}, client.Groups,
-			client.Addresses)...)
-	})), nil
 }
 
 // formChoices returns the API names and errors that the user can choose from in the console's forms.

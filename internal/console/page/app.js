@@ -10,6 +10,7 @@ import * as topics from "./topics.js";
 const views = [
   { id: "topics", label: "Topics", all: async () => topics, one: () => import("./topic.js") },
   { id: "groups", label: "Groups", all: () => import("./groups.js"), one: () => import("./group.js") },
+  { id: "clients", label: "Clients", all: () => import("./clients.js"), needs: "clients" },
   { id: "requests", label: "Requests", all: () => import("./requests.js"), needs: "tests" },
   {
     id: "schemas",

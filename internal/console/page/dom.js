@@ -99,6 +99,7 @@ const icons = {
   topics: "M4 6h16M4 12h16M4 18h10",
   groups:
     "M9 11a3.5 3.5 0 1 0 0-7 3.5 3.5 0 0 0 0 7M2 20c0-4 3-6 7-6s7 2 7 6M16 4.5a3.5 3.5 0 0 1 0 6M19 15c2 1 3 2.5 3 5",
+  clients: "M4 5h16v11H4zM9 20h6M12 16v4",
   requests: "M4 8h15l-4-4M20 16H5l4 4",
   schemas: "M8 4C4 4 8 12 3 12c5 0 1 8 5 8M16 4c4 0 0 8 5 8-5 0-1 8-5 8",
   brokers: "M4 4h16v6H4zM4 14h16v6H4zM8 7h.01M8 17h.01",

@@ -30,6 +30,7 @@ export const about = {
   admin: false,
   follows: false,
   links: false,
+  clients: false,
   restricted: false,
 };
 Object.assign(about, initialResponses.about);

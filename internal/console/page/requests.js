@@ -1,4 +1,4 @@
-// Client requests with their responses, and the list of clients.
+// Client requests with their responses.
 
 import { call, get, withQuery } from "./api.js";
 import { jsonBlock } from "./code.js";
@@ -7,22 +7,18 @@ import { addFault, vocabulary } from "./faults.js";
 import { feed, liveButton } from "./feed.js";
 import { count, duration, moment, time } from "./format.js";
 import { copy, select } from "./forms.js";
-import { chip, filterBox, pagedTable, searchField, tabs, withPanel } from "./lists.js";
+import { chip, filterBox, searchField, withPanel } from "./lists.js";
 import { about, href, link } from "./page.js";
 
 /** @typedef {import("./page.js").Page} Page */
 /**
  * @typedef {{number: number, time: string, broker: number, api: string, version: number, clientId: string, software?:
  *   string, softwareVersion?: string, address: string, user?: string, took: number, unanswered?: string, errors?:
- *   string[], injected?: string, topics: string[], groups: string[]}} Row
+ *   string[], injected?: string, effects?: string[], pending?: boolean, topics: string[], groups: string[]}} Row
  */
 /**
  * @typedef {Row & {request?: unknown, response?: unknown, explained: import("./faults.js").KafkaError[], about:
  *   string[]}} Opened
- */
-/**
- * @typedef {{clientId: string, software?: string, version?: string, user?: string, addresses: string[], apis: string[],
- *   groups: string[]}} Client
  */
 
 const filters = ["q", "api", "client", "topic", "group", "failed", "polls"];
@@ -31,21 +27,28 @@ const filters = ["q", "api", "client", "topic", "group", "failed", "polls"];
 const unanswered = {
   notWanted: "The client expected no response (acks=0).",
   closed: "The broker closed the connection without responding.",
-  disconnected: "The client disconnected before the broker responded.",
+  disconnected: "The connection closed before the broker sent a response.",
+  withheld: "The broker processed the request, and never sent the response.",
+  waiting: "The response hasn't been sent yet. It is held back, or an earlier one on the connection is.",
 };
+
+/** What a fault or scenario can do besides an error: a label, and an explanation. @type {Record<string, string[]>} */
+const effects = {
+  delay: ["injected delay", "A fault or scenario delayed the response."],
+  throttle: ["injected throttle", "A fault throttled the client."],
+  noAnswer: ["injected", "A fault withheld the response."],
+  close: ["injected", "A fault or scenario closed the connection."],
+  change: ["injected change", "A scenario changed the request or the response."],
+};
+
+/** How many rows the broker revises in one call. */
+const revisedRows = 50;
 
 const injected = "A fault or scenario injected this error.";
 
 /** @param {Page} page */
 export function show(page) {
-  page.show(
-    { title: "Requests" },
-    tabs(page, [
-      ["", "Requests"],
-      ["clients", "Clients"],
-    ]),
-    page.get("tab") === "clients" ? clientList(page) : requestList(page),
-  );
+  page.show({ title: "Requests" }, requestList(page));
 }
 
 /** @param {Page} page */
@@ -95,12 +98,14 @@ function requestList(page) {
           head: "Details",
           cell: (r) => [
             (r.errors ?? []).map((name) => badge(name, "bad")),
-            r.injected && badge("injected"),
             r.unanswered === "closed" && badge("closed", "bad"),
+            r.unanswered === "withheld" && badge("no response", "bad"),
+            r.unanswered === "disconnected" && badge("disconnected"),
+            injectionLabels(r).map((label) => badge(label)),
             [...r.groups, ...r.topics].join(", "),
           ],
         },
-        { head: "Duration", look: "num s minor", cell: (r) => muted(duration(r.took / 1e6)) },
+        { head: "Duration", look: "num s minor", cell: (r) => muted(timeToResponse(r)) },
       ],
     }),
     () => source(page, unrecorded),
@@ -120,6 +125,20 @@ function requestList(page) {
     unrecorded,
     withPanel(page, "request", list, (id) => `Request ${id}`, requestPanel),
   ];
+}
+
+/** @param {Row} r */
+const injectionLabels = (r) => [
+  ...new Set([...(r.injected ? ["injected"] : []), ...(r.effects ?? []).map((name) => effects[name][0])]),
+];
+
+/** Whether the client has got what it expected: a response, or none for acks=0. @param {Row} r */
+const isAnswered = (r) => !r.unanswered || r.unanswered === "notWanted";
+
+/** @param {Row} r */
+function timeToResponse(r) {
+  if (r.unanswered === "waiting") return "waiting";
+  return isAnswered(r) ? duration(r.took / 1e6) : "–";
 }
 
 /** Says which APIs' earlier requests are missing, if any. @param {HTMLElement} element @param {string[]} apis */
@@ -164,6 +183,17 @@ function source(page, unrecorded) {
           if (found.more) continueAfter(found);
         },
       };
+    },
+    async revise(rows, signal) {
+      const pending = rows.filter((r) => r.pending && r.unanswered !== "withheld").slice(-revisedRows);
+      if (pending.length === 0) return;
+      /** @type {Row[]} */
+      const revised = await get("requests/revised", { number: pending.map((r) => String(r.number)) }, signal);
+      for (const row of pending) {
+        const now = revised.find((r) => r.number === row.number) ?? { ...row, pending: false }; // or it was evicted
+        rows[rows.indexOf(row)] = now;
+        if (!now.pending && String(now.number) === page.get("request")) page.root.dispatchEvent(new Event("outdated"));
+      }
     },
     dropped(rows) {
       [more, before] = [true, rows[0].number + 1];
@@ -232,51 +262,18 @@ async function requestPanel(number) {
         h("p", {}, e.name === r.injected ? injected : e.meaning, e.retriable && " Clients retry automatically."),
       ]),
     ),
-    r.unanswered && notice(unanswered[r.unanswered], r.unanswered === "closed" ? "bad" : ""),
+    r.unanswered && notice(unanswered[r.unanswered], ["closed", "withheld"].includes(r.unanswered) ? "bad" : ""),
+    ...(r.effects ?? []).map((name) => notice(effects[name][1], "warn")),
     facts([
       ["API", `${r.api}, version ${r.version}`],
       ["Client", [r.clientId, r.software && muted(` ${r.software} ${r.softwareVersion}`)]],
       ["User", r.user],
       ["From", `${r.address} to broker ${r.broker}`],
-      ["Time", `${moment(Date.parse(r.time))}, took ${duration(r.took / 1e6)}`],
+      ["Time", [moment(Date.parse(r.time)), isAnswered(r) && `, took ${duration(r.took / 1e6)}`]],
       ["Group", links("groups", r.groups)],
       ["Topic", links("topics", r.topics)],
     ]),
     part("Request", r.request),
     part("Response", r.response),
   ];
-}
-
-/** @param {Page} page */
-function clientList(page) {
-  const list = h("div", "card");
-  page.load(["q", "skip"], async (signal) => {
-    /** @type {import("./api.js").List<Client>} */
-    const found = await get("clients", page.pick("q", "skip"), signal);
-    patch(
-      list,
-      pagedTable(
-        page,
-        {
-          label: "Clients",
-          key: (c) => `${c.clientId} ${c.addresses[0]}`,
-          open: (c) => href("requests", undefined, { client: c.clientId, polls: 1 }),
-          empty: page.get("q") ? "No client matches." : "No client is connected.",
-          columns: [
-            { head: "Client", look: "wrap", cell: (c) => [c.clientId || muted("(no ID)"), c.user && badge(c.user)] },
-            { head: "Software", cell: (c) => [c.software, " ", muted(c.version)] },
-            { head: "Groups", look: "minor", cell: (c) => c.groups.join(", ") },
-            { head: "Recent APIs", look: "minor", cell: (c) => muted(c.apis.join(", ")) },
-            {
-              head: "Connections",
-              look: "num m minor",
-              cell: (c) => h("span", { title: c.addresses.join("\n") }, c.addresses.length),
-            },
-          ],
-        },
-        found,
-      ),
-    );
-  });
-  return [h("div", "filters", searchField(page, "Search clients")), list];
 }
