@@ -125,8 +125,8 @@ func merge(lists []List) List {
 // Omissions says what the list omits because of limits, in sentences.
 func (l *List) Omissions() (sentences []string) {
 	if l.OmittedRows > 0 {
-		sentences = append(sentences, fmt.Sprintf("The brokers omitted %s with the least traffic, to limit their responses "+
-			"to %d MiB each. Asking for one topic makes the list shorter.", text.Counted(l.OmittedRows, "row"),
+		sentences = append(sentences, fmt.Sprintf("The brokers omitted %s with the least traffic, to limit their "+
+			"responses to %d MiB each. Asking for one topic makes the list shorter.", text.Counted(l.OmittedRows, "row"),
 			maxResponseBytes>>20))
 	}
 	if l.OmittedBytes {

@@ -23,7 +23,7 @@ const (
 	// These limit the rows without a connection. They are separate, so that failed logins and other clients can't evict
 	// each other.
 	maxDeparted, maxDepartedUnauthenticated = 900, 100
-	// maxPairs limits the pairs of a client and a topic with recent traffic. Further traffic is counted without its topic.
+	// maxPairs limits the pairs of a client and a topic with recent traffic. Further bytes count without their topic.
 	maxPairs = 50_000
 	// maxTextBytes limits each text that a client has sent.
 	maxTextBytes = 256

@@ -38,7 +38,7 @@ function identity(c) {
 
 /** @param {Bytes} b */
 const directions = (b) =>
-  [b.producedBytes > 0 && `${bytes(b.producedBytes)} produced`, b.fetchedBytes > 0 && `${bytes(b.fetchedBytes)} fetched`]
+  [b.producedBytes && `${bytes(b.producedBytes)} produced`, b.fetchedBytes && `${bytes(b.fetchedBytes)} fetched`]
     .filter(Boolean)
     .join(", ");
 
@@ -67,7 +67,7 @@ const column = {
   connections: {
     head: "Connections",
     look: "num m minor",
-    cell: (c) => [c.connections > 0 ? number(c.connections) : muted("none"), h("small", {}, `seen ${ago(c.idleMillis)}`)],
+    cell: (c) => [c.connections ? number(c.connections) : muted("none"), h("small", {}, `seen ${ago(c.idleMillis)}`)],
   },
 };
 
@@ -81,7 +81,8 @@ function clientList(page, label, columns, empty, topic) {
       const found = await get(topic ? "topic/producers" : "clients", { topic, ...page.pick("q", "skip") }, signal);
       /** @param {Client} c */
       const key = (c) => JSON.stringify([c.principal, c.clientId, c.host]);
-      patch(list, pagedTable(page, { label, key, columns, empty: page.get("q") ? "No client matches." : empty }, found));
+      const table = { label, key, columns, empty: page.get("q") ? "No client matches." : empty };
+      patch(list, pagedTable(page, table, found));
     },
     refreshMillis,
   );

@@ -101,11 +101,12 @@ function requestList(page) {
             r.unanswered === "closed" && badge("closed", "bad"),
             r.unanswered === "withheld" && badge("no response", "bad"),
             r.unanswered === "disconnected" && badge("disconnected"),
+            r.unanswered === "waiting" && badge("waiting", "warn"),
             injectionLabels(r).map((label) => badge(label)),
             [...r.groups, ...r.topics].join(", "),
           ],
         },
-        { head: "Duration", look: "num s minor", cell: (r) => muted(timeToResponse(r)) },
+        { head: "Duration", look: "num s minor", cell: (r) => muted(isAnswered(r) ? duration(r.took / 1e6) : "–") },
       ],
     }),
     () => source(page, unrecorded),
@@ -134,12 +135,6 @@ const injectionLabels = (r) => [
 
 /** Whether the client has got what it expected: a response, or none for acks=0. @param {Row} r */
 const isAnswered = (r) => !r.unanswered || r.unanswered === "notWanted";
-
-/** @param {Row} r */
-function timeToResponse(r) {
-  if (r.unanswered === "waiting") return "waiting";
-  return isAnswered(r) ? duration(r.took / 1e6) : "–";
-}
 
 /** Says which APIs' earlier requests are missing, if any. @param {HTMLElement} element @param {string[]} apis */
 function explainUnrecorded(element, apis = []) {

@@ -60,6 +60,8 @@ func fetchedOffsets(req *kmsg.FetchRequest, resp *kmsg.FetchResponse, names Topi
 			}
 			if first, last, known := message.OffsetRange(p.RecordBatches); known {
 				line += fmt.Sprintf(" got %d-%d", first, last)
+			} else if p.ErrorCode == 0 {
+				line += fmt.Sprintf(" got %d bytes", wire.RecordBytes(p.RecordBatches))
 			}
 			if p.ErrorCode == 0 {
 				line += fmt.Sprint(", end ", p.HighWatermark)
