@@ -74,7 +74,7 @@ func (c *Control) Report(ctx context.Context, _ rest.Nothing) (Report, error) {
 		b.WriteString("topics and groups: unknown, because no broker is running\n")
 	} else {
 		section("topics", topicLines(topics))
-		section("groups", groupLines(groups))
+		section("groups", groupLines(ctx, brokers, groups))
 	}
 	section("faults", faultLines(c.cfg.Faults.History()))
 	section("last requests, without heartbeats and empty fetches", c.cfg.Journal.Lines(c.journalView(0), reportLines))
@@ -150,16 +150,18 @@ func topicLines(topics []Topic) (lines []string) {
 }
 
 // groupLines describes the groups with the highest lag.
-func groupLines(groups []Group) (lines []string) {
+func groupLines(ctx context.Context, brokers []Broker, groups []Group) (lines []string) {
 	slices.SortStableFunc(groups, func(a, b Group) int { return cmp.Compare(b.Lag, a.Lag) })
 	for _, g := range groups[:min(len(groups), reportLines)] {
 		lines = append(lines, fmt.Sprintf("%s: %s, %s, lag %s", g.ID, g.State, text.Counted(len(g.Members), "member"),
 			numberOr(g.Lag, "unknown")))
+		account := accountLines(ctx, brokers, g)
 		behind := slices.DeleteFunc(g.Partitions, func(p GroupPartition) bool { return p.Lag == 0 })
 		for _, p := range behind[:min(len(behind), reportLines)] {
 			lines = append(lines, fmt.Sprintf("  %s-%d: committed %s, end %s", p.Topic, p.Partition,
 				numberOr(p.Committed, "nothing"), numberOr(p.EndOffset, "unknown")))
 		}
+		lines = append(lines, account...)
 	}
 	if more := len(groups) - reportLines; more > 0 {
 		lines = append(lines, fmt.Sprintf("and %d more", more))
