@@ -68,7 +68,13 @@ func (t *Tally) Add(topic [16]byte, bytes int64) {
 // Flush passes the bytes on to the row.
 func (t *Tally) Flush() {
 	if r := t.link.row.Load(); r != nil && t.bytes > 0 {
-		r.count(t.topic, t.direction, t.bytes)
+		r.mu.Lock()
+		counts := r.latest
+		if counts == nil || r.latestTopic != t.topic {
+			counts = r.trafficIn(t.topic)
+		}
+		counts[t.direction][0] += t.bytes
+		r.mu.Unlock()
 	}
 	t.bytes = 0
 }

@@ -71,16 +71,6 @@ type row struct {
 	released    bool // the table no longer has the row
 }
 
-func (r *row) count(topic [16]byte, d direction, bytes int64) {
-	r.mu.Lock()
-	t := r.latest
-	if t == nil || r.latestTopic != topic {
-		t = r.trafficIn(topic)
-	}
-	t[d][0] += bytes
-	r.mu.Unlock()
-}
-
 // trafficIn returns where to count a topic's bytes. r.mu must be held.
 func (r *row) trafficIn(topic [16]byte) *traffic {
 	t := r.topics[topic]
