@@ -125,7 +125,6 @@ const (
 	deleteGroups            = 42
 	incrementalAlterConfigs = 44
 	describeCluster         = 60
-	consumerGroupDescribe   = 69
 	readShareStateSummary   = 87
 )
 
@@ -134,7 +133,7 @@ const (
 func KeepsTags(key int16) bool {
 	switch key {
 	case deleteTopics, deleteRecords, writeTxnMarkers, deleteGroups, incrementalAlterConfigs, readShareStateSummary,
-		describeGroups, describeCluster, consumerGroupDescribe:
+		describeGroups, describeCluster:
 		return true
 	}
 	return false
