@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -62,6 +63,8 @@ func TestMetadata_holds_no_memory_for_listings_while_it_waits_for_an_auto_creati
 			}
 			b.create(c.partitions, existing...)
 			node := &withoutQuorum{Node: b.node, restored: make(chan struct{})}
+			restoreQuorum := sync.OnceFunc(func() { close(node.restored) })
+			defer restoreQuorum()
 			b.h.Metadata = node
 			dial := b.serveListings()
 
@@ -84,7 +87,7 @@ func TestMetadata_holds_no_memory_for_listings_while_it_waits_for_an_auto_creati
 			other := requestOn[*kmsg.MetadataResponse](b, dial(), version, metadataOf(append(existing, "missing")...))
 			expect.Equal(t, "topics in another client's response", len(other.Topics), len(existing)+1)
 
-			close(node.restored)
+			restoreQuorum()
 			for _, conn := range waiting {
 				resp := &kmsg.MetadataResponse{Version: version}
 				testkit.Check(t, conn.SetDeadline(time.Now().Add(20*time.Second)))
