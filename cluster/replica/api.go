@@ -67,7 +67,12 @@ const (
 	// ReaderCoordinator loads a coordinator's state. It reads like ReaderDebug, but also waits for the log's recovery,
 	// skips lost oldest segments, and has its batches verified if another replica could repair them.
 	ReaderCoordinator
+	// ReaderBackup reads like ReaderConsumer, but stops at all damage of the local log, even at a loss that consumers skip.
+	ReaderBackup
 )
+
+// readsCommitted reports whether the reader gets only committed records, from a replica that may serve them.
+func (r Reader) readsCommitted() bool { return r == ReaderConsumer || r == ReaderBackup }
 
 // ReadRequest is a request to read from a partition.
 type ReadRequest struct {
@@ -81,8 +86,6 @@ type ReadRequest struct {
 	Reader             Reader
 	// FromFollower allows a follower to serve the read, up to its own high watermark (KIP-392).
 	FromFollower bool
-	// ForBackup makes the read stop at all damage of the local log, even at a loss that consumers skip.
-	ForBackup bool
 	// Acknowledged makes the read include all records that were acknowledged to producers. With fsync durability, acks=1
 	// records become readable only after an fsync, so the read performs that fsync first. Set the field for reads that
 	// won't wait for new records.

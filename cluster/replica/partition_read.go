@@ -65,14 +65,14 @@ func (p *Partition) checkRead(s *partitionState, r *ReadRequest) error {
 	switch {
 	case s.err != nil:
 		return s.err
-	case !asLeader && !asFollower && r.Reader == ReaderConsumer:
+	case !asLeader && !asFollower && r.Reader.readsCommitted():
 		return ErrNotLeader
 	}
 
 	if err := p.CheckEpoch(r.CurrentLeaderEpoch); err != nil {
 		return err
 	}
-	if r.Reader != ReaderConsumer {
+	if !r.Reader.readsCommitted() {
 		return nil
 	}
 	return p.StartKnown()
@@ -114,7 +114,7 @@ func (p *Partition) read(l *storage.Log, v view, r *ReadRequest) (ReadResult, er
 	}
 
 	upTo := v.readable(r.Isolation)
-	if r.Reader != ReaderConsumer {
+	if !r.Reader.readsCommitted() {
 		upTo = v.end
 	}
 	result.EndSegment = l.SegmentBaseOf(upTo)
@@ -202,7 +202,7 @@ func (p *Partition) readRecords(l *storage.Log, v view, r *ReadRequest, upTo int
 }
 
 func (r *ReadRequest) readLocal(l *storage.Log, offset, upTo int64) (storage.Records, error) {
-	if r.ForBackup {
+	if r.Reader == ReaderBackup {
 		return l.ReadAsBackup(offset, upTo, r.MaxBytes, r.AtLeastOne)
 	}
 	return l.ReadAsConsumer(offset, upTo, r.MaxBytes, r.AtLeastOne)

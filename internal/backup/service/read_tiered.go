@@ -28,7 +28,7 @@ func (s *Service) readTiered(p *replica.Partition, l *storage.Log, r ReadRequest
 	}
 	resp := Response{CleanerState: cleanerStateOf(l, s.Node.NodeID())} // the log may have been compacted before tiering
 	result, err := p.ReadWait(ctx, replica.ReadRequest{Offset: r.Offset, MaxBytes: maxBytes, AtLeastOne: true,
-		CurrentLeaderEpoch: -1, LastFetchedEpoch: -1, FromFollower: true, ForBackup: true})
+		CurrentLeaderEpoch: -1, LastFetchedEpoch: -1, FromFollower: true, Reader: replica.ReaderBackup})
 	if err == nil {
 		resp.Batches, err = metadata.AppendRecords(nil, result.Records)
 	}
