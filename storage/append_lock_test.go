@@ -28,7 +28,7 @@ var lockedSyncs = []lockedSync{
 	{"rebuildTxnIndexes", "appends extend the index that replaces a corrupt one"},
 	{"(*stateRebuild).install", "the state after a repair must match the log end offset"},
 	{"restartCompaction", "a repair lowers the first dirty offset, which truncations change under this lock"},
-	{"CompareStart", "a missing first segment enters the manifest and the view in one step"},
+	{"CompareScannedStart", "a missing first segment enters the manifest and the view in one step"},
 	{"recreateFile", "an append to a removed file would be missing from its replacement"},
 	{"restoreTopicID", "the directory must not move or close while its corrupt partition.metadata is rewritten"},
 }

@@ -16,7 +16,7 @@
 //	producers       producer_*.go, log_snapshot.go, start_snapshot.go
 //	transactions    txn_*.go, aborted_*.go, ongoing_txns.go
 //	deleting        retention.go, early_deletion.go, deletion_queue.go, log_start.go, truncation.go, tiering.go,
-//	                unlink.go, refused_deletions.go, rewinds.go
+//	                unlink.go, refused_deletions.go, rewinds.go, compare_start.go
 //	startup         open*.go, lazy_dir.go, partition_*.go, manifest_*.go, outdated_files.go
 //	crash recovery  recovery.go, recover_*.go, set_aside.go
 //	finding damage  verify.go, segment_scan.go, base_offsets.go, offset_sums.go, unreadable.go, fingerprints.go

@@ -1,9 +1,7 @@
 package storage
 
 import (
-	"errors"
 	"fmt"
-	"slices"
 	"sync/atomic"
 
 	"github.com/kbroker/kbroker/internal/base/held"
@@ -237,75 +235,3 @@ func (l *Log) secureEpochsBefore(offset int64) error {
 // maxStraddledOffsets is how far below the log start offset a re-created first segment begins. After DeleteRecords,
 // that offset can lie within a batch, which the repair must be able to store whole.
 const maxStraddledOffsets = 1 << 24
-
-// CompareStart verifies the log start offset, given that of a replica that has all committed records from there on. If
-// that replica starts earlier, so does this log from now on, and the offsets in between that it lacks are damaged.
-func (l *Log) CompareStart(other int64) error {
-	l.startMu.Lock()
-	defer l.startMu.Unlock()
-	l.syncMu.Lock()
-	defer l.syncMu.Unlock()
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if err := l.writable(); err != nil || l.StartVerified() {
-		return err
-	}
-	v := l.segments.current()
-	if other >= v.start {
-		l.manifest.SetStart(manifest.Start{Offset: v.start})
-		return nil
-	}
-	l.logger.Error("the log starts later than another replica's, and no deletion explains that", "partition", l.name,
-		"start", v.start, "other", other)
-	// The damage is stored first, because nothing questions a verified start after a crash.
-	if err := l.reportGaps(OffsetRange{Start: other, End: v.start}); err != nil {
-		return err
-	}
-	l.savedStart.namesUnknown()
-	l.copy.Load().truncatedTo(0)
-	if first := v.segments[0].base; other < first {
-		missing := OffsetRange{Start: max(other-maxStraddledOffsets, 0), End: first}
-		return l.addMissingSegment(missing, manifest.Start{Offset: other})
-	}
-	l.segments.beginRewrite() // ends a running repair, which would leave out the offsets below the old start
-	defer l.segments.endRewrite()
-	l.segments.lowerStart(other)
-	l.manifest.SetStart(manifest.Start{Offset: other})
-	return nil
-}
-
-// reportGaps durably turns the segments' gaps at some offsets below the log start offset into holes. A repair fetches
-// nothing below that offset, so a segment's base offset doesn't show which batches it has. The caller holds startMu,
-// syncMu and mu; mu is released meanwhile.
-func (l *Log) reportGaps(offsets OffsetRange) error {
-	v, now, generation := l.segments.current(), l.nowMillis, l.segments.generation()
-	l.mu.Unlock()
-	defer l.mu.Lock()
-	for i, s := range v.segments {
-		scan := segmentScan{offsets: OffsetRange{Start: s.base, End: v.endOf(i)}, size: v.sizeOf(i),
-			missing: s.holeOffsets(), epochs: &l.epochs}
-		isEmptyActive := s == v.active() && scan.size == 0
-		if isEmptyActive || !scan.offsets.Overlaps(offsets) {
-			continue
-		}
-		scan.missing.Add(offsets.Intersect(scan.offsets))
-		extents, err := s.scan(scan)
-		if err != nil {
-			if err = s.readError(err); errors.Is(err, ErrDamaged) {
-				continue // the segment is suspect now, but Verify reaches it only once the start is lower
-			}
-			return err
-		}
-		if len(extents) == 0 || slices.Equal(extents, s.badExtents()) {
-			continue
-		}
-		err = l.changeClosedLocked(s, now, generation, func() {
-			s.reportDamage(extents)
-			s.markStaleState()
-		})
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}

@@ -127,6 +127,7 @@ func (p *Partition) ApplyFetched(leaderEpoch int32, f Fetched) error {
 		return err
 	}
 
+	scanned := p.scanStartForLeader(f.LogStart)
 	var w wakeups
 	err := p.asFollower(leaderEpoch, func(l *storage.Log) error {
 		fetchOffset := l.LogEndOffset()
@@ -138,7 +139,7 @@ func (p *Partition) ApplyFetched(leaderEpoch int32, f Fetched) error {
 		p.guard.recordAgreement(leaderEpoch) // this leader has all records of this log
 
 		// This comes after the append, because a follower's high watermark is capped at its log end offset.
-		if err := p.updateFromLeader(l, f.HighWatermark, f.LogStart, &w); err != nil {
+		if err := p.updateFromLeader(l, f.HighWatermark, f.LogStart, scanned, &w); err != nil {
 			return err
 		}
 		followLastStable(l, f)
@@ -241,7 +242,8 @@ func endsWith(l *storage.Log, h *batch.Header) bool {
 }
 
 // updateFromLeader adopts a leader's high watermark and log start offset. The leadership lock is held for reading.
-func (p *Partition) updateFromLeader(l *storage.Log, leaderHighWatermark, leaderStart int64, w *wakeups) error {
+func (p *Partition) updateFromLeader(l *storage.Log, leaderHighWatermark, leaderStart int64, scanned storage.StartScan,
+	w *wakeups) error {
 	own := p.highWatermark.Load()
 	if leaderHighWatermark >= own {
 		p.found.highWatermarkReached.Store(true)
@@ -251,7 +253,7 @@ func (p *Partition) updateFromLeader(l *storage.Log, leaderHighWatermark, leader
 		p.advanceHighWatermark(l, next, w)
 	}
 
-	if err := p.state.Load().compareStartWithLeader(l, leaderStart); err != nil {
+	if err := p.state.Load().compareStartWithLeader(l, leaderStart, scanned); err != nil {
 		return err
 	}
 	return p.followLogStart(l, leaderStart, w)

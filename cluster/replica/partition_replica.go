@@ -116,6 +116,7 @@ func (p *Partition) ReadAsReplica(r ReplicaRead) (ReadResult, error) {
 
 // replicaFetched is like ReadAsReplica, but doesn't read the records.
 func (p *Partition) replicaFetched(l *storage.Log, r ReplicaRead, w *wakeups) (ReadResult, error) {
+	scanned := p.scanStartForFollower(l, r)
 	p.leadership.RLock()
 	defer p.leadership.RUnlock()
 
@@ -126,7 +127,7 @@ func (p *Partition) replicaFetched(l *storage.Log, r ReplicaRead, w *wakeups) (R
 	if result, differs := p.otherHistory(l, r); differs {
 		return result, nil
 	}
-	if err := s.compareStartWithFollower(p.host, l, r); err != nil {
+	if err := s.compareStartWithFollower(p.host, l, r, scanned); err != nil {
 		return ReadResult{}, err
 	}
 

@@ -18,13 +18,26 @@ func StartInDoubt(l *storage.Log, remote *metadata.RemoteLog) bool {
 	return !l.StartVerified() && l.LogStartOffset() > remote.Next()
 }
 
-// compareStartWithLeader verifies a follower's log start offset. The leader of a tiered partition doesn't send its
-// local one, so the scrubber asks for the DoubtfulOffsets instead.
-func (s *partitionState) compareStartWithLeader(l *storage.Log, other int64) error {
-	if l.StartVerified() || other < 0 || s.remote() != nil {
+// comparesWithLeader reports whether a leader's log start offset verifies this follower's. The leader of a tiered
+// partition doesn't send its local one, so the scrubber asks for the DoubtfulOffsets instead.
+func (s *partitionState) comparesWithLeader(l *storage.Log, other int64) bool {
+	return !l.StartVerified() && other >= 0 && s.remote() == nil
+}
+
+// scanStartForLeader prepares compareStartWithLeader. No lock is held.
+func (p *Partition) scanStartForLeader(other int64) storage.StartScan {
+	if l := p.opened.Load(); l != nil && p.state.Load().comparesWithLeader(l, other) {
+		return l.ScanStart(other)
+	}
+	return storage.StartScan{}
+}
+
+// compareStartWithLeader verifies a follower's log start offset.
+func (s *partitionState) compareStartWithLeader(l *storage.Log, other int64, scanned storage.StartScan) error {
+	if !s.comparesWithLeader(l, other) {
 		return nil
 	}
-	return l.CompareStart(other)
+	return l.CompareScannedStart(other, scanned)
 }
 
 // mayBeTiered reports whether a leader's local log may start behind records that weren't deleted.
@@ -48,21 +61,47 @@ func (p *Partition) DoubtfulOffsets() storage.OffsetRange {
 	return storage.OffsetRange{Start: remote.Next(), End: l.LogStartOffset()}
 }
 
-// compareStartWithFollower verifies a leader's log start offset. A follower is evidence of a loss if it has the records
-// in front of the leader's first. It is evidence against one only if it is in sync, because a new follower copies the
-// leader's start.
-func (s *partitionState) compareStartWithFollower(h *Host, l *storage.Log, r ReplicaRead) error {
-	if !StartInDoubt(l, s.remote()) || !slices.Contains(s.info.Replicas, r.ReplicaID) {
-		return nil
-	}
+// witnessedStart returns the log start offset that a fetch shows, if it is evidence. A follower is evidence of a loss if
+// it has the records in front of the leader's first. It is evidence against one only if it is in sync, because a new
+// follower copies the leader's start.
+func (s *partitionState) witnessedStart(l *storage.Log, r ReplicaRead) (offset int64, isEvidence bool) {
 	start := l.LogStartOffset()
 	hasEarlier := r.LogStart < start && r.Offset >= start
 	agrees := r.LogStart >= start && slices.Contains(s.info.ISR, r.ReplicaID)
 	witness := hasEarlier || agrees
-	if r.LogStart >= 0 && witness {
-		return l.CompareStart(max(r.LogStart, s.remote().Next()))
+	return max(r.LogStart, s.remote().Next()), r.LogStart >= 0 && witness
+}
+
+// comparesWithFollower reports whether the leader's log start offset is in doubt, and the fetch is a replica's.
+func (s *partitionState) comparesWithFollower(l *storage.Log, r ReplicaRead) bool {
+	return StartInDoubt(l, s.remote()) && slices.Contains(s.info.Replicas, r.ReplicaID)
+}
+
+// scanStartForFollower prepares compareStartWithFollower. No lock is held.
+func (p *Partition) scanStartForFollower(l *storage.Log, r ReplicaRead) storage.StartScan {
+	if l.StartVerified() {
+		return storage.StartScan{}
 	}
-	if r.Offset < start && s.expectsBetterWitness(h, r.ReplicaID) {
+	s, err := p.checkReplicaFetch(r)
+	if err != nil || !s.comparesWithFollower(l, r) {
+		return storage.StartScan{}
+	}
+	if other, isEvidence := s.witnessedStart(l, r); isEvidence {
+		return l.ScanStart(other)
+	}
+	return storage.StartScan{}
+}
+
+// compareStartWithFollower verifies a leader's log start offset.
+func (s *partitionState) compareStartWithFollower(h *Host, l *storage.Log, r ReplicaRead,
+	scanned storage.StartScan) error {
+	if !s.comparesWithFollower(l, r) {
+		return nil
+	}
+	if other, isEvidence := s.witnessedStart(l, r); isEvidence {
+		return l.CompareScannedStart(other, scanned)
+	}
+	if r.Offset < l.LogStartOffset() && s.expectsBetterWitness(h, r.ReplicaID) {
 		return errStartUnverified
 	}
 	return nil
