@@ -5,7 +5,6 @@ import (
 	"errors"
 	"math"
 	"net/http"
-	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -47,27 +46,31 @@ func (c *Control) ClearClientState(ctx context.Context, inUse func(transactional
 }
 
 // eachShard waits until each shard of a coordinator is loaded, and calls look with the shard. look returns a function,
-// which eachShard calls after releasing the shard. That function's argument is the broker that hosts the shard.
+// which eachShard calls after releasing the shard. That function's argument is the broker that hosts the shard. If
+// the coordinator changes meanwhile, both are repeated with the next one.
 func eachShard[M coord.Machine](ctx context.Context, c *Control, t *metadata.TopicInfo,
 	runtimeOf func(Broker) *coord.Runtime[M], look func(M) (then func(Broker) error)) error {
 	if t == nil {
 		return nil
 	}
 	for partition := range int32(len(t.Partitions)) {
-		var coordinator Broker
-		var then func(Broker) error
-		loaded, _ := c.await(ctx, func(_ *waiter, brokers []Broker) (bool, error) {
-			return slices.ContainsFunc(brokers, func(b Broker) bool {
-				coordinator = b
-				return runtimeOf(b).Inspect(partition, func(m M) { then = look(m) }) == nil
-			}), nil
+		var failure error
+		done, _ := c.await(ctx, func(_ *waiter, brokers []Broker) (bool, error) {
+			for _, b := range brokers {
+				var then func(Broker) error
+				if runtimeOf(b).Inspect(partition, func(m M) { then = look(m) }) == nil {
+					failure = then(b)
+					return !c.isTransient(failure), nil
+				}
+			}
+			return false, nil
 		})
-		if !loaded {
+		if failure != nil {
+			return failure
+		}
+		if !done {
 			return &rest.Problem{Status: http.StatusGatewayTimeout,
 				Text: "the snapshot is restored, but the coordinators didn't load " + t.Name + " in time"}
-		}
-		if err := then(coordinator); err != nil {
-			return err
 		}
 	}
 	return nil
