@@ -40,7 +40,8 @@ type incident struct {
 
 func openTransaction(topic string) func(rig) {
 	return func(s rig) {
-		shop := client(s.t, s.broker.Addr, kgo.TransactionalID("shop-"+topic), kgo.TransactionTimeout(15*time.Minute))
+		shop := client(s.t, s.broker.Addr, inPartitions(), kgo.TransactionalID("shop-"+topic),
+			kgo.TransactionTimeout(15*time.Minute))
 		check(s.t, shop.BeginTransaction())
 		produce(s.t, shop, &kgo.Record{Topic: topic, Value: []byte("ok")})
 	}
@@ -50,7 +51,8 @@ func incidents() []incident {
 	ok, many := []string{"ok"}, func(value string, n int) []string { return slices.Repeat([]string{value}, n) }
 	fillSecond := func(topic string) func(rig) {
 		return func(s rig) {
-			produce(s.t, client(s.t, s.broker.Addr, inPartitions()), &kgo.Record{Topic: topic, Partition: 1, Value: []byte("ok")})
+			producer := client(s.t, s.broker.Addr, inPartitions())
+			produce(s.t, producer, &kgo.Record{Topic: topic, Partition: 1, Value: []byte("ok")})
 		}
 	}
 	return []incident{
@@ -210,7 +212,8 @@ func (s rig) startIncidents(all []incident) {
 	s.t.Cleanup(func() { _ = cmd.Wait() })
 	for _, c := range all {
 		if c.after != nil {
-			testkit.Await(s.t, patience, "a commit of "+c.group, func() bool { return s.shown(c.group).rows()[0].Committed > 0 })
+			hasCommitted := func() bool { return s.shown(c.group).rows()[0].Committed > 0 }
+			testkit.Await(s.t, patience, "a commit of "+c.group, hasCommitted)
 			c.after(s)
 		}
 	}

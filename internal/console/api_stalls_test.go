@@ -43,7 +43,8 @@ func TestGroup_a_partition_waits_only_for_the_backlog_of_its_own_member(t *testi
 			testkit.Check(f.t, first.CommitRecords(f.t.Context(), &kgo.Record{Topic: "orders", Offset: offset}))
 		}
 		f.expect("GET group?group=g", `{"list": {"rows": [{"partition": 2, "waiting": null},
-			{"partition": 0, "waiting": null, "stalledMillis": null}, {"partition": 1, "waiting": true, "stalledMillis": null}]}}`)
+			{"partition": 0, "waiting": null, "stalledMillis": null},
+			{"partition": 1, "waiting": true, "stalledMillis": null}]}}`)
 
 		last := []*kgo.Record{{Topic: "orders", Offset: backlog - 1}, {Topic: "orders", Partition: 2}}
 		testkit.Check(f.t, first.CommitRecords(f.t.Context(), last...))
