@@ -81,6 +81,7 @@ const planView = ({ moves, members, cooperative, assignorUnknown }) => [
     notice(
       "Consumers that assign their own partitions, as Flink's do, aren't members of the group. " +
         "Stop them first, or they keep their positions and overwrite the new offsets.",
+      "warn",
     ),
   members > 0 &&
     notice(
