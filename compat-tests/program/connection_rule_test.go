@@ -46,6 +46,7 @@ var connectingCommands = map[string]connectingCommand{
 	"group delete": {kafkaClient, "absent"}, "group reset-offsets": {kafkaClient, "absent orders --to start"},
 	"acl": {kafkaClient, ""}, "acl list": {kafkaClient, ""}, "acl allow": {kafkaClient, "bob read topic:a"},
 	"acl deny": {kafkaClient, "bob read topic:a"}, "acl delete": {kafkaClient, "bob read topic:a"},
+	"client": {kafkaClient, ""}, "client list": {kafkaClient, ""},
 	"user": {kafkaClient, ""}, "user list": {kafkaClient, ""}, "user delete": {kafkaClient, "absent"},
 	"user create":     {kafkaClient, "bob --password-file {password}"},
 	"user passwd":     {kafkaClient, "absent --password-file {password}"},

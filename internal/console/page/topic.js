@@ -1,6 +1,7 @@
-// One topic: its records, its consumer groups, its partitions and its settings.
+// One topic: its records, its producers, its consumer groups, its partitions and its settings.
 
 import { get, post, remove } from "./api.js";
+import { producerList } from "./clients.js";
 import { badge, button, facts, h, muted, patch } from "./dom.js";
 import { formatParams, topicFormats } from "./fields.js";
 import { bytes, count, duration, number } from "./format.js";
@@ -23,6 +24,7 @@ import { topicBadges } from "./topics.js";
 /** @type {[tab: string, label: string][]} */
 const sections = [
   ["", "Records"],
+  ["producers", "Producers"],
   ["readers", "Consumers"],
   ["partitions", "Partitions"],
   ["settings", "Settings"],
@@ -39,14 +41,20 @@ export function show(page) {
   page.show(
     { title: topic, parent: "Topics", beside: summary, actions },
     problems,
-    tabs(page, sections, formatParams),
+    tabs(
+      page,
+      sections.filter(([id]) => id !== "producers" || about.clients),
+      formatParams,
+    ),
     tab === "readers"
       ? readers(page, topic)
       : tab === "partitions"
         ? partitions
         : tab === "settings"
           ? settings(page, topic)
-          : recordList(page, topic),
+          : tab === "producers"
+            ? producerList(page, topic)
+            : recordList(page, topic),
   );
   page.load([], async (signal) => patch(problems, problemNotice(await get("topic/problems", { topic }, signal))), 5000);
   page.load(["skip"], async (signal) => {
