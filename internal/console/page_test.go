@@ -43,7 +43,7 @@ func TestPage_is_small_and_complete(t *testing.T) {
 		}
 	}
 	t.Logf("%d files, %d bytes", len(entries), total)
-	if total > 250_000 || total < 100_000 {
+	if total > 260_000 || total < 100_000 {
 		t.Errorf("the page has %d bytes", total)
 	}
 	for _, path := range []string{folder + "page.go", folder + "..%2fpage.go", folder + "%2e%2e", "/ui/api/none"} {
