@@ -94,7 +94,13 @@ func (d *diskBudget) recordDirtyBytes(states map[*storage.Log]cleanState) {
 			}
 		}
 		left, known := r.at(used)
-		r.crowded.Store(known && dirtyBytes > left.FreeBytes)
+		crowded := known && dirtyBytes > left.FreeBytes
+		if crowded && !r.isBudget() {
+			// The estimate also grows with other directories, and with the logs that were opened after the measurement.
+			_, free := d.fs.Usage(r.dir)
+			crowded = dirtyBytes > free
+		}
+		r.crowded.Store(crowded)
 	}
 }
 

@@ -181,3 +181,31 @@ func TestRoom_a_short_directory_removes_deleted_files_without_their_delay(t *tes
 		n.stop()
 	})
 }
+
+// The first check after a restart comes before the logs are open. Their bytes aren't new when they are found later.
+func TestRoom_a_restart_keeps_replaced_values_on_a_file_system_that_is_more_than_half_full(t *testing.T) {
+	testkit.SlowInRace(t)
+	synctest.Test(t, func(t *testing.T) {
+		fs := smallDisk(32 * mib)
+		n := runNode(t, fs)
+		testkit.Check(t, appendChunks(n.createWith("other"), 18*chunksPerMiB, 1))
+		testkit.Check(t, appendChunks(n.createWith("table", "cleanup.policy=compact"), 3*chunksPerMiB, 3))
+		n.stop()
+
+		firstCheckDone := make(chan struct{})
+		fs.SetFault(func(op vfs.Op) error {
+			if strings.Contains(op.Name, "other-0/0") {
+				<-firstCheckDone
+			}
+			return nil
+		})
+		n = runNode(t, fs)
+		synctest.Wait()
+		close(firstCheckDone)
+		synctest.Wait()
+		n.DiskStats()
+		time.Sleep(time.Hour)
+		expect.Equal(t, "compactions", n.CleanerStats().Runs, 0)
+		n.stop()
+	})
+}

@@ -93,6 +93,7 @@ func (n *Node) openAll(ctx context.Context) {
 	})
 	close(next)
 	workers.Wait()
+	n.disk.requestCheck() // only open logs are measured
 }
 
 func (n *Node) layers(img *metadata.Image, topic string) config.Layers {
