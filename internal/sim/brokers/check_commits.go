@@ -26,6 +26,7 @@ func (w *world) step(upTo int64) bool {
 			n.life.checkWinner(r)
 		}
 	}
+	w.checkLossless()
 	return true
 }
 

@@ -73,16 +73,49 @@ func (l *life) mustKeepBelow(r *hostedReplica) int64 {
 func (l *life) watchElectable(p *replica.Partition) (check func()) {
 	tp, log := p.Name(), p.OpenedLog()
 	info := l.img.Partition(tp.Topic, tp.Partition)
-	if tp.Topic != topicName || l.w.cfg.Compaction || log == nil || info == nil || !info.Electable(l.n.id) {
+	if !l.w.hasNoGaps(tp, log) || info == nil || !info.Electable(l.n.id) {
 		return func() {}
 	}
-	highWatermark, isComplete := p.HighWatermark(), log.Integrity().CompleteFrom() == 0
+	highWatermark := p.HighWatermark()
 	return func() {
-		if isComplete && !l.Dead && p.LogEndOffset() < highWatermark {
+		if !l.Dead && p.LogEndOffset() < highWatermark {
 			l.w.Broken("Kept", "node %d can be elected for %v, and has cut it from the high watermark %d to %d", l.n.id, tp,
 				highWatermark, p.LogEndOffset())
 		}
 	}
+}
+
+// watchTruncation is called before a follower applies a response. The returned function checks that it has cut records
+// below its high watermark only after an unclean election or for their corrupt epoch, and has had a copy of them kept.
+// It leaves out the same logs as watchElectable.
+func (l *life) watchTruncation(p *replica.Partition, corruptEpoch bool) (check func()) {
+	w, tp, log := l.w, p.Name(), p.OpenedLog()
+	highWatermark := p.HighWatermark()
+	if !w.hasNoGaps(tp, log) || highWatermark <= log.LogStartOffset() {
+		return func() {}
+	}
+	copies := l.truncatedCopies
+	// Damage can falsify the epoch that the election would be compared with.
+	unclean := w.newest.UncleanEpoch(p.TopicID(), tp.Partition)
+	isPermitted := corruptEpoch || (unclean >= 0 && (w.stats.Damages > 0 || unclean > log.EpochOf(highWatermark-1)))
+	return func() {
+		if l.Dead || p.LogEndOffset() >= highWatermark {
+			return
+		}
+		if !isPermitted {
+			w.Broken("Conflict", "node %d has cut %v from the high watermark %d to %d without an unclean election", l.n.id,
+				tp, highWatermark, p.LogEndOffset())
+		}
+		if l.truncatedCopies == copies {
+			w.Broken("Copy kept", "node %d has cut %v from the high watermark %d to %d without keeping a copy", l.n.id, tp,
+				highWatermark, p.LogEndOffset())
+		}
+	}
+}
+
+// hasNoGaps reports whether a log is open, and has neither holes nor compacted offsets.
+func (w *world) hasNoGaps(tp storage.TopicPartition, log *storage.Log) bool {
+	return tp.Topic == topicName && !w.cfg.Compaction && log != nil && log.Integrity().CompleteFrom() == 0
 }
 
 // trackWinner is called before a replica learns of an image. If that has a new unclean election, which the replica has

@@ -58,7 +58,8 @@
 // # Swarm
 //
 // With Config.Swarm, the seed switches the faults and most of the features above on or off, and draws their weights and
-// the sizes. All clients work until the faults end. These occur only there:
+// the sizes. All clients work until the faults end. An even seed draws no fault that can destroy acknowledged records,
+// and fails if anything could excuse a loss (see checkLossless). These occur only in the swarm:
 //   - DeleteRecords, writes with acks=1, and offsets in transactions with the consumer protocol
 //   - producers that keep five batches in flight across leader changes, fall quiet, expire, return, time out and
 //     restart
@@ -95,7 +96,8 @@
 //     than the winner may fetch them again from its first gap.
 //   - An unclean election was allowed, and passes over no running member of the ISR or the ELR. Nor does it pass over a
 //     running replica that has the winner's records and more committed ones, unless that has yet to report its log.
-//   - A follower removes no record below its high watermark while it can be elected.
+//   - A follower removes no record below its high watermark while it can be elected. It removes one only after an
+//     unclean election or for a corrupt epoch, and has a copy kept.
 //   - A leader proposes only a follower that has fetched up to that end, and it joins only with the process that
 //     fetched.
 //   - An undamaged replica's leader epochs describe its last batch.

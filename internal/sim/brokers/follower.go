@@ -240,9 +240,11 @@ func (k *link) apply(w *fetcher.Work, p *replica.Partition) {
 	}
 	at, follows := p.Following()
 	checkCommitted, checkResigned := k.l.watchCommitted(p), k.l.watchElectable(p)
+	checkTruncation := k.l.watchTruncation(p, w.CorruptEpoch())
 	err := w.Apply(p)
 	checkCommitted()
 	checkResigned()
+	checkTruncation()
 	if discard, ok := w.FollowUp(err); ok {
 		k.do(&discard)
 		return

@@ -97,6 +97,7 @@ func (l *life) host(logger *slog.Logger) {
 
 	keepTruncated := host.KeepTruncated
 	host.KeepTruncated = func(log *storage.Log, from int64) {
+		l.truncatedCopies++
 		l.expectAlarmIf(l.maySetAside(log, from), func() { keepTruncated(log, from) })
 	}
 	if w.cfg.Faulty.TruncateCommitted {

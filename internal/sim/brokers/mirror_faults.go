@@ -34,7 +34,7 @@ func (m *mirroring) nextFault() {
 	switch n := w.Rand.IntN(100); {
 	case n < 35 && w.Now > w.length-5*events.Second:
 		m.promote(oneOf(w.Rand, checkedPromotion, forcedPromotion))
-	case n < 35:
+	case n < 35 || (n < 80 && !w.cfg.allowsLosses()):
 		m.outlastTombstones(next)
 	case n < 80:
 		m.rollBack()

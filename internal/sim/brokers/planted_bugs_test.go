@@ -81,6 +81,18 @@ func plantedBugs() []plantedBug {
 			needs: func(c Config) bool { return c.damagesStorage() && !c.Compaction }, shows: []string{"Kept"},
 		},
 		{
+			name: "a follower keeps no copy of the committed records that it cuts",
+			file: "cluster/replica/partition_truncation.go", anchor: "keepCopy && p.host.KeepTruncated != nil",
+			planted: "ANCHOR && !PLANTED",
+			needs:   func(c Config) bool { return c.swarm.uncleanElections && !c.Compaction }, shows: []string{"Copy kept"},
+		},
+		{
+			name: "a follower cuts committed records without an unclean election, instead of reporting a conflict",
+			file: "cluster/replica/truncation_guard.go", anchor: "!g.uncleanElectionSince(s, l.EpochOf(highWatermark-1))",
+			planted: "ANCHOR && !PLANTED",
+			needs:   func(c Config) bool { return c.damagesStorage() && !c.Compaction }, shows: []string{"Conflict"},
+		},
+		{
 			name: "a compacted follower goes back to its first gap after any election",
 			file: "cluster/replica/partition_truncation.go", anchor: "p.guard.cutByUncleanElection(s, l, to)",
 			planted: "ANCHOR || PLANTED",
@@ -114,7 +126,7 @@ func plantedBugs() []plantedBug {
 		{
 			name: "a compacted mirror isn't marked as unverified when its source is rolled back",
 			file: "cluster/replica/partition_mirror.go", anchor: "l.CompactedFor(offset)", planted: "ANCHOR && !PLANTED",
-			needs: hasMirror, shows: []string{"Mirror"},
+			needs: func(c Config) bool { return hasMirror(c) && c.allowsLosses() }, shows: []string{"Mirror"},
 		},
 		{
 			name: "a follower that has no space to catch up compacts its uncommitted records",

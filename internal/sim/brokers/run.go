@@ -58,6 +58,7 @@ func Run(cfg Config) Result {
 	}
 	w.excuseAppends()
 	w.excuseMissedTransactions()
+	w.checkLossless()
 	violations := append(w.Violations, history.Check(&w.History)...)
 	w.Sum()
 	for _, v := range violations {

@@ -75,6 +75,7 @@ func oneOf[T any](random *rand.Rand, values ...T) T { return values[random.IntN(
 func (c Config) drawFeatures() Config {
 	random := rand.New(rand.NewPCG(c.Seed, swarmStream))
 	on := func(probability float64) bool { return random.Float64() < probability }
+	destroys := func(probability float64) bool { return on(probability) && c.allowsLosses() }
 
 	c.Compaction = on(0.5)
 	c.Retention = on(0.2)
@@ -84,7 +85,7 @@ func (c Config) drawFeatures() Config {
 	c.LateMetadata = on(0.15)
 	c.swarm = swarm{
 		transactions: on(0.55), jobs: on(0.2), copiers: on(0.25), acksOne: on(0.3), deleteRecords: on(0.35),
-		uncleanElections: on(0.35), unsyncedPowerLoss: on(0.15), brokenMinority: on(0.25), moves: on(0.5),
+		uncleanElections: destroys(0.35), unsyncedPowerLoss: destroys(0.15), brokenMinority: on(0.25), moves: on(0.5),
 		slowCleaner: on(0.6), lateFetchers: on(0.5), aimedKills: on(0.35), lateISRChanges: on(0.3),
 		brokers:      oneOf(random, 3, 3, 3, 4, 5),
 		segmentBytes: oneOf(random, 1024, 1024, 2000, 6000),
@@ -101,7 +102,7 @@ func (c Config) drawFeatures() Config {
 	if on(0.25) {
 		s.expiryMillis = 3000 + random.Int64N(9000)
 	}
-	if on(0.3) || (s.deleteRecords && on(0.3)) {
+	if destroys(0.3) || (s.deleteRecords && destroys(0.3)) {
 		c.Damage = AllDamage()
 		random.Shuffle(len(c.Damage), reflect.Swapper(c.Damage))
 		c.Damage = c.Damage[:oneOf(random, 1, 2, 4, len(c.Damage))]
@@ -149,7 +150,7 @@ func (c Config) drawFeatures() Config {
 	// If the log is trimmed or compacted, a blackout can also take the producer snapshots that replace removed batches.
 	losesOtherwise := c.damagesStorage() || s.uncleanElections || c.trims() || c.Compaction
 	mayLoseMarker := !losesOtherwise && !s.healthyClients && c.replication().Replicas > 1
-	s.blackout = mayLoseMarker && !s.brokenMinority && on(0.7)
+	s.blackout = mayLoseMarker && !s.brokenMinority && destroys(0.7)
 	// The other scripts need a cluster that is mostly healthy.
 	scripted := aimsAtTable || s.staleCheckpoints || s.blackout
 	s.mirror = !scripted && !c.damagesStorage() && rand.New(rand.NewPCG(c.Seed, mirrorStream)).Float64() < 0.4
