@@ -40,8 +40,8 @@ func (s *Session) userCommand() *cobra.Command {
 		RunE: cmd.RunE}
 
 	var passwordFile string
-	create := &cobra.Command{Use: "create USER", Short: "Create a user",
-		Args:    cobra.MatchAll(cobra.ExactArgs(1), checkNewUserName),
+	create := &cobra.Command{Use: "create USER", Short: "Create a user", Args: cobra.ExactArgs(1),
+		PreRunE: checkNewUserName, // an error of Args would be reported as a wrong number of arguments
 		Long:    "Create a user. The command fails if the user exists." + passwordHelp,
 		Example: "  kbroker user create billing\n  kbroker user create billing --password-file billing.password",
 		RunE: s.withUsers(func(ctx context.Context, users userStore, args []string) error {
