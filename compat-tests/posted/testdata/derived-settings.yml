@@ -15,4 +15,4 @@ services:
         kbroker config | grep -E '^num.partitions +7 ' && kbroker config | grep -E '^log.retention.hours +5 ' &&
         kbroker config | grep -E '^data-dir +/tmp/overridden ' &&
         echo bootstrap.servers=localhost:9092 >/tmp/saved.properties && export KBROKER_CLIENT_CONFIG=/tmp/saved.properties &&
-        kbroker topic && kbroker config describe broker && kbroker healthcheck
+        kbroker topic && kbroker config describe broker && kbroker config show broker && kbroker healthcheck
