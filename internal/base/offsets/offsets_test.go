@@ -50,6 +50,13 @@ func TestPosition_resolves_within_the_range(t *testing.T) {
 	}
 }
 
+func TestPosition_with_a_plus_sign_is_not_taken_for_an_offset(t *testing.T) {
+	p, err := ParseRelativePosition("+1", time.Now())
+	if err == nil || !strings.Contains(err.Error(), "an offset such as") {
+		t.Errorf("got %+v and %v, want an error that lists the positions", p, err)
+	}
+}
+
 func TestPosition_times(t *testing.T) {
 	now := time.Date(1970, 1, 9, 1, 0, 0, 0, time.FixedZone("", 3600))
 	const day = 86_400_000

@@ -35,7 +35,8 @@ func ParsePosition(s string, loc *time.Location) (Position, error) {
 	case "end", "latest", "newest":
 		return Position{kind: fromEnd}, nil
 	}
-	if n, err := strconv.ParseInt(s, 10, 64); err == nil {
+	// +1 would be offset 1, although whoever writes it wants to skip a record.
+	if n, err := strconv.ParseInt(s, 10, 64); err == nil && s[0] != '+' {
 		if n < 0 {
 			return Position{fromEnd, n}, nil
 		}
