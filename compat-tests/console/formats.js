@@ -149,9 +149,10 @@ export async function anotherFormatConvertsOrClears(open) {
   const { key, value } = await recordAt("converted", 1);
   assert.deepEqual([key.hex, value.text], ["00000010", "a\r\nb"]);
 
-  // What was typed before any format was chosen is meant in the first one.
+  // What was typed before any format was chosen is meant in the first one that isn't text. The arrow keys pass JSON.
   await press(page, "Send a record");
   await fill(page, { Key: "fffffffe" });
+  await change(["JSON", "fffffffe"], ["JSON with schema", "fffffffe"]);
   await change(["Hex", "fffffffe"], ["Integer", "-2"], ["Null", ""], ["Long", "4294967294"]);
   await fill(page, { Key: "-9223372036854775807" });
   await change(["Hex", "8000000000000001"], ["Text", "-9223372036854775807"]);

@@ -3,7 +3,7 @@
 import { numberForms } from "./datum.js";
 
 const textForms = ["text", "json", "schema"];
-const byteForms = ["hex", "base64"];
+export const byteForms = ["hex", "base64"];
 
 /** A text area would change a carriage return, and hides other control characters. */
 const unfit = /(?![\t\n])\p{Cc}/u;

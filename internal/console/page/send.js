@@ -2,7 +2,7 @@
 
 import { post, reason } from "./api.js";
 import { indented } from "./code.js";
-import { converted } from "./convert.js";
+import { byteForms, converted } from "./convert.js";
 import { numberForms, schemaChoice } from "./datum.js";
 import { button, h, icon, muted } from "./dom.js";
 import { topicFormats } from "./fields.js";
@@ -95,10 +95,11 @@ function partFields(label, topic, format, was) {
   const isEdited = () => state() !== untouched;
   schema.element.addEventListener("input", () => (chosen = true));
   form.addEventListener("input", () => {
-    // Text is only the default. What was typed before any form was chosen is meant in the form that follows.
-    const isUndeclared = !chosen && textForm === "text" && form.value !== "null";
-    source ??= { form: isUndeclared ? form.value : textForm, text: readText() };
-    text.value = converted(source.text, source.form, form.value);
+    // Text is only the default. What was typed before any form was chosen is meant in the first form that gives it
+    // other bytes, because the arrow keys pass JSON on their way to Hex.
+    source ??= { form: !chosen && textForm === "text" ? "" : textForm, text: readText() };
+    if (!source.form && (byteForms.includes(form.value) || form.value in numberForms)) source.form = form.value;
+    text.value = converted(source.text, source.form || "text", form.value);
     textForm = form.value;
     chosen = true;
   });
