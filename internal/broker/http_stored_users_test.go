@@ -118,7 +118,7 @@ func TestStoredUsers_are_not_administrators_in_the_console(t *testing.T) {
 				w := httpCall{request: "GET /ui/api/" + path, login: login, from: fromLoopback}.to(t, b.http.Handler())
 				return outcomeOf(w), w.Body.String()
 			}
-			for _, path := range []string{"requests", "request?number=1", "clients"} {
+			for _, path := range []string{"requests", "request?number=1", "requests/revised?number=1"} {
 				outcome, _ := call(path)
 				want := map[bool]string{true: "served", false: "stored"}[isAdmin]
 				expect.Equal(t, path+" for "+login+" with "+name, outcome, want)
