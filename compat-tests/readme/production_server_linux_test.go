@@ -39,18 +39,24 @@ func (l *lab) follow(text string) {
 	}
 }
 
+// followToThreeBrokers follows the page from a phrase to its end, and repeats the second broker's steps for the third.
+func (l *lab) followToThreeBrokers(from string) {
+	l.t.Helper()
+	const secondBroker, spreading = "Give `broker-2`", "Finally,"
+	forThird := strings.NewReplacer("broker-2", "broker-3", "node.id=2", "node.id=3")
+	l.follow(serverPage(l.t, from, spreading))
+	l.follow(forThird.Replace(serverPage(l.t, secondBroker, spreading)))
+	l.follow(serverPage(l.t, spreading, "\x00"))
+}
+
 func TestProductionServer_can_be_followed_from_the_package_to_three_brokers(t *testing.T) {
 	testkit.Slow(t)
 	t.Parallel()
 	l := newLab(t, workstation, "broker-1", "broker-2", "broker-3")
-	const secondBroker, spreading = "Give `broker-2`", "Finally,"
 
 	l.follow(serverPage(t, "## Setting it up", "### Upgrading"))
 	l.succeeds("broker-1", "find /var/lib/kbroker -mindepth 1 -delete", "")
-	l.follow(serverPage(t, "### Upgrading", spreading))
-	l.follow(strings.NewReplacer("broker-2", "broker-3", "node.id=2", "node.id=3").Replace(
-		serverPage(t, secondBroker, spreading)))
-	l.follow(serverPage(t, spreading, "\x00"))
+	l.followToThreeBrokers("### Upgrading")
 
 	l.succeeds(workstation, "kbroker topic", "orders 3 3 1 ...")
 	l.succeeds(workstation, "kbroker consume orders", "7")

@@ -84,12 +84,9 @@ func TestServer_runs_the_procedures_for_a_cluster(t *testing.T) {
 	testkit.Slow(t)
 	t.Parallel()
 	l := newLab(t, workstation, server, "broker-2", "broker-3")
-	const secondBroker, spreading = "Give `broker-2`", "Finally,"
 	l.follow(serverPage(t, "## Setting it up", "### Metrics"))
 	l.saveConnectionOnServer()
-	l.follow(serverPage(t, "### Growing", spreading))
-	l.follow(strings.ReplaceAll(serverPage(t, secondBroker, spreading), "broker-2", "broker-3"))
-	l.follow(serverPage(t, spreading, "\x00"))
+	l.followToThreeBrokers("### Growing")
 	l.succeeds(workstation, "kbroker produce orders a && kbroker topic create clicks", "")
 
 	// The election isn't needed, but the tool must get that far.
