@@ -18,7 +18,8 @@ func TestChooseRolls_leaves_at_most_a_quarter_of_the_free_space_in_large_active_
 		"small segments are never rolled": {activeKiB: []int64{63, 64}, want: []int64{64}},
 		"1/64 of the capacity": {activeKiB: []int64{1999, 2000, 3000}, freeKiB: 100_000, capacityKiB: 128_000,
 			want: []int64{3000, 2000}},
-		"at least 1 MiB":             {activeKiB: []int64{1023, 1024}, freeKiB: 30_000, capacityKiB: 32_000, want: []int64{1024}},
+		"at least 1 MiB": {activeKiB: []int64{1023, 1024}, freeKiB: 30_000, capacityKiB: 32_000,
+			want: []int64{1024}},
 		"default segments in 64 GiB": {activeKiB: []int64{1<<20 - 1, 1<<20 - 1}, freeKiB: 62 << 20, capacityKiB: 64 << 20},
 	} {
 		var active []ActiveSegment[int64]

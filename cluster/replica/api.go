@@ -67,7 +67,7 @@ const (
 	// ReaderCoordinator loads a coordinator's state. It reads like ReaderDebug, but also waits for the log's recovery,
 	// skips lost oldest segments, and has its batches verified if another replica could repair them.
 	ReaderCoordinator
-	// ReaderBackup reads like ReaderConsumer, but stops at all damage of the local log, even at a loss that consumers skip.
+	// ReaderBackup reads like ReaderConsumer, but stops at all local damage, even at a loss that consumers skip.
 	ReaderBackup
 )
 

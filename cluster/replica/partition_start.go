@@ -61,8 +61,8 @@ func (p *Partition) DoubtfulOffsets() storage.OffsetRange {
 	return storage.OffsetRange{Start: remote.Next(), End: l.LogStartOffset()}
 }
 
-// witnessedStart returns the log start offset that a fetch shows, if it is evidence. A follower is evidence of a loss if
-// it has the records in front of the leader's first. It is evidence against one only if it is in sync, because a new
+// witnessedStart returns the log start offset that a fetch shows, if it is evidence. A follower is evidence of a loss
+// if it has the records in front of the leader's first. It is evidence against one only if it is in sync, because a new
 // follower copies the leader's start.
 func (s *partitionState) witnessedStart(l *storage.Log, r ReplicaRead) (offset int64, isEvidence bool) {
 	start := l.LogStartOffset()

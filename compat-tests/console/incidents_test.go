@@ -283,8 +283,11 @@ func (s rig) awaitFacts(c incident, w *watched) {
 func (s rig) checkOneLook(c incident) {
 	testkit.Eventually(s.t, patience, func() error {
 		out, err := s.broker.Command(s.t, "group", "describe", c.group, "-b", s.broker.Addr)
-		if err != nil || !strings.Contains(out, c.sentence) {
-			return fmt.Errorf("group describe %s: got %q and the error %v, want %q", c.group, out, err, c.sentence)
+		if err != nil {
+			return fmt.Errorf("group describe %s: %w: %s", c.group, err, out)
+		}
+		if !strings.Contains(out, c.sentence) {
+			return fmt.Errorf("group describe %s: got %q, want %q", c.group, out, c.sentence)
 		}
 		return nil
 	})

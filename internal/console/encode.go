@@ -40,7 +40,7 @@ func (c *call) encode(part serde.Part, in typedInput, before resent) (jsonrecord
 		Headers: before.headers, HasNoID: before.chosen != nil, Choice: choice})
 }
 
-// losesSchemaID reports whether a header with the part's schema ID would be wrong for data in a format without a schema.
+// losesSchemaID reports whether a header with the part's schema ID would be wrong for a format without a schema.
 // Hex and Base64 may be an edit of the payload, and so may an edit that keeps the format.
 func (r resent) losesSchemaID(part serde.Part, form string) bool {
 	hasHeader := slices.ContainsFunc(r.headers, func(h jsonrecord.Header) bool { return h.Key == part.HeaderKey() })

@@ -64,7 +64,8 @@ func (l saleLab) newFieldLab(subject, placement string) fieldLab {
 		_, id, _ := strings.Cut(stored[1], "=")
 		f.original.Headers = append(f.original.Headers, [2]string{"__key_schema_id", id}, [2]string{"__value_schema_id", id})
 	}
-	r := kbrokertest.NewRecord{Key: []byte(stored[0]), Value: []byte(stored[0]), Timestamp: time.UnixMilli(f.original.Millis)}
+	r := kbrokertest.NewRecord{Key: []byte(stored[0]), Value: []byte(stored[0]),
+		Timestamp: time.UnixMilli(f.original.Millis)}
 	for _, h := range f.original.Headers {
 		r.Headers = append(r.Headers, kbrokertest.Header{Key: h[0], Value: []byte(h[1])})
 	}

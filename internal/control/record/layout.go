@@ -10,7 +10,7 @@ import (
 type layout uint8
 
 const (
-	notDecoded layout = iota
+	_ layout = iota // not decoded
 	// These have the JSON in a field of its own, beside the bytes.
 	ofCommand
 	ofAPI

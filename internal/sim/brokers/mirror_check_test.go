@@ -8,7 +8,7 @@ import (
 
 func TestMirrorDifference_excuses_only_deleted_and_rolled_back_keys_of_an_unverified_mirror(t *testing.T) {
 	const lacksValue = `lacks the value "2" of key a`
-	source := map[string]string{"a": "2"}
+	source, withDeleted := map[string]string{"a": "2"}, map[string]string{"a": "2", "b": "1"}
 	rolledBack := map[string][]string{"a": {"", "1", "2"}}
 	for name, c := range map[string]struct {
 		replica       map[string]string
@@ -17,8 +17,8 @@ func TestMirrorDifference_excuses_only_deleted_and_rolled_back_keys_of_an_unveri
 		want          string
 	}{
 		"the same keys":                                {source, false, nil, ""},
-		"a deleted key":                                {map[string]string{"a": "2", "b": "1"}, false, nil, "keeps the deleted key b"},
-		"a deleted key and a warning":                  {map[string]string{"a": "2", "b": "1"}, true, nil, ""},
+		"a deleted key":                                {withDeleted, false, nil, "keeps the deleted key b"},
+		"a deleted key and a warning":                  {withDeleted, true, nil, ""},
 		"a lost key and a warning":                     {nil, true, nil, lacksValue},
 		"an old value and a warning":                   {map[string]string{"a": "1"}, true, nil, lacksValue},
 		"a lost key after a rollback":                  {nil, false, rolledBack, lacksValue},
