@@ -12,8 +12,17 @@ from confluent_kafka import Consumer, Message, TopicPartition
 from confluent_kafka.schema_registry import SchemaRegistryClient
 from confluent_kafka.schema_registry.avro import AvroDeserializer
 from confluent_kafka.schema_registry.protobuf import ProtobufDeserializer
-from confluent_kafka.serialization import IntegerDeserializer, MessageField, SerializationContext
-from google.protobuf import descriptor_pb2, descriptor_pool, message_factory, text_format
+from confluent_kafka.serialization import (
+    IntegerDeserializer,
+    MessageField,
+    SerializationContext,
+)
+from google.protobuf import (
+    descriptor_pb2,
+    descriptor_pool,
+    message_factory,
+    text_format,
+)
 
 ORDER = """name: "order.proto" syntax: "proto3" message_type { name: "Order"
     field { name: "id" number: 1 label: LABEL_OPTIONAL type: TYPE_INT32 }
