@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
 	"github.com/kbroker/kbroker/handlers"
 	"github.com/kbroker/kbroker/internal/coord"
@@ -147,6 +148,9 @@ type hostedLog struct {
 	partition int
 	watchers  []replica.Watcher
 }
+
+// TopicID implements handlers.Partition.
+func (*hostedLog) TopicID() metadata.TopicID { return topicID }
 
 // CountSent implements handlers.Partition.
 func (*hostedLog) CountSent(int64) {}
