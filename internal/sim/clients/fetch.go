@@ -37,7 +37,8 @@ func poll(c *Client, tp storage.TopicPartition, offset int64) (reads []history.R
 	if err == nil {
 		err = kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode)
 	}
-	if errors.Is(err, kerr.OffsetOutOfRange) && offset < c.w.Expired[tp] {
+	// The log start offset also passes the oldest segments if they are lost.
+	if errors.Is(err, kerr.OffsetOutOfRange) && (offset < c.w.Expired[tp] || c.w.WithLoss[tp]) {
 		start, _ := c.listOffset(tp, earliest)
 		return nil, max(offset, start), nil
 	}
