@@ -78,5 +78,5 @@ func TestSwarm_finds_a_divergence_that_compaction_has_hidden(t *testing.T) {
 // All nodes lose power, and a preferred election comes before the first leader has asked about a lost marker.
 func TestSwarm_finds_a_lost_marker_that_only_the_first_leader_would_replace(t *testing.T) {
 	broken := Config{Swarm: true, Faulty: Faulty{TrustInherited: true}}
-	broken.simulation().Finds(t, Config{Swarm: true}.simulation(), 92, "Progress")
+	broken.simulation().Finds(t, Config{Swarm: true}.simulation(), 187, "Progress")
 }
