@@ -212,7 +212,7 @@ func (d *diskBudget) requestCheck() {
 func (n *Node) AdmitTransaction(partition int32) error {
 	p, err := n.Partition(metadata.TransactionStateTopic, partition)
 	if err != nil {
-		return nil //nolint:nilerr // the coordinator's write reports that
+		return nil // the coordinator's write reports that
 	}
 	return p.AdmitTransaction()
 }
