@@ -6,12 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/kbroker/kbroker/internal/base/aborts"
 	"github.com/kbroker/kbroker/internal/base/offsetspec"
 	"github.com/kbroker/kbroker/internal/base/wake"
 	"github.com/kbroker/kbroker/storage/batch"
@@ -163,11 +163,7 @@ func (k *kafka) fetch(ctx context.Context, id partitionID, offset int64, size in
 // offset after the last batch. stable is set for a read_committed response, which lists the aborted transactions.
 func eachRecord(id partitionID, p *kmsg.FetchResponseTopicPartition, s span, stable bool,
 	each func(*record) error) (next int64, err error) {
-	coming := p.AbortedTransactions
-	slices.SortFunc(coming, func(a, b kmsg.FetchResponseTopicPartitionAbortedTransaction) int {
-		return cmp.Compare(a.FirstOffset, b.FirstOffset)
-	})
-	aborting := map[int64]bool{} // keyed by producer ID
+	transactions := aborts.In(p)
 	for rest := p.RecordBatches; next < s.end; {
 		one, after, whole, err := batch.Split(rest)
 		if err != nil || !whole {
@@ -178,20 +174,17 @@ func eachRecord(id partitionID, p *kmsg.FetchResponseTopicPartition, s span, sta
 			return next, err
 		}
 		rest, next = after, h.NextOffset()
-		for ; len(coming) > 0 && coming[0].FirstOffset <= h.LastOffset(); coming = coming[1:] {
-			aborting[coming[0].ProducerID] = true
-		}
 		r := record{partitionID: id, batch: h}
 		switch {
 		case h.IsControl():
-			delete(aborting, h.ProducerID)
+			transactions.PassMarker(h.ProducerID, h.BaseOffset)
 			continue
 		case h.BaseOffset >= s.end:
 			continue
 		case !h.IsTransactional():
 		case !stable:
 			r.transaction = pending
-		case aborting[h.ProducerID]:
+		case transactions.IsAborted(h.ProducerID, h.LastOffset()):
 			r.transaction = aborted
 		default:
 			r.transaction = committed

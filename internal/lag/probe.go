@@ -1,13 +1,12 @@
 package lag
 
 import (
-	"cmp"
 	"errors"
-	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/kbroker/kbroker/internal/base/aborts"
 	"github.com/kbroker/kbroker/internal/base/unread"
 	"github.com/kbroker/kbroker/storage/batch"
 )
@@ -22,11 +21,7 @@ var errFound = errors.New("a record was found")
 // without transaction markers and the records of the listed aborted transactions.
 func FirstRecord(p *kmsg.FetchResponseTopicPartition, offset int64) (unread.Fetched, error) {
 	got := unread.Fetched{Next: offset, Bytes: len(p.RecordBatches)}
-	coming := p.AbortedTransactions
-	slices.SortFunc(coming, func(a, b kmsg.FetchResponseTopicPartitionAbortedTransaction) int {
-		return cmp.Compare(a.FirstOffset, b.FirstOffset)
-	})
-	aborting := map[int64]bool{} // by producer ID
+	transactions := aborts.In(p)
 
 	for rest := p.RecordBatches; ; {
 		one, after, isWhole, err := batch.Split(rest)
@@ -45,12 +40,9 @@ func FirstRecord(p *kmsg.FetchResponseTopicPartition, offset int64) (unread.Fetc
 			return got, kerr.CorruptMessage
 		}
 
-		for ; len(coming) > 0 && coming[0].FirstOffset <= h.LastOffset(); coming = coming[1:] {
-			aborting[coming[0].ProducerID] = true
-		}
 		if h.IsControl() {
-			delete(aborting, h.ProducerID)
-		} else if isAborted := h.IsTransactional() && aborting[h.ProducerID]; !isAborted {
+			transactions.PassMarker(h.ProducerID, h.BaseOffset)
+		} else if !h.IsTransactional() || !transactions.IsAborted(h.ProducerID, h.LastOffset()) {
 			if err := findRecord(h, one, &got); err != nil || got.HasRecord {
 				return got, err
 			}

@@ -7,11 +7,11 @@ import (
 	"cmp"
 	"fmt"
 	"math"
-	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/kbroker/kbroker/internal/base/aborts"
 	"github.com/kbroker/kbroker/storage/batch"
 	"github.com/kbroker/kbroker/wire"
 )
@@ -88,17 +88,14 @@ func Deliveries(a *wire.Completion, topics Topics) (all []Delivery) {
 }
 
 func delivery(p *kmsg.FetchResponseTopicPartition) (d Delivery, found bool) {
-	aborted := slices.Clone(p.AbortedTransactions)
+	transactions := aborts.In(p)
 	for h := range batch.EachHeader(p.RecordBatches) {
-		covers := func(t kmsg.FetchResponseTopicPartitionAbortedTransaction) bool {
-			return t.ProducerID == h.ProducerID && t.FirstOffset <= h.BaseOffset
-		}
 		if h.IsControl() {
-			aborted = slices.DeleteFunc(aborted, covers)
+			transactions.PassMarker(h.ProducerID, h.BaseOffset)
 			continue
 		}
 		if h.IsTransactional() {
-			if slices.ContainsFunc(aborted, covers) {
+			if transactions.IsAborted(h.ProducerID, h.LastOffset()) {
 				continue
 			}
 			d.Transactional = append(d.Transactional, h.BaseOffset)
