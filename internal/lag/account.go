@@ -56,6 +56,8 @@ type Account struct {
 	Unattended bool `json:"unattended,omitempty"`
 	// Rebalances are the latest ones, oldest first. Only kbroker reports them.
 	Rebalances []groups.Rebalance `json:"rebalances,omitempty"`
+	// Omission is a sentence that says which facts are missing, and why. Whoever has built the Source sets it.
+	Omission string `json:"omission,omitempty"`
 }
 
 // Row has the facts about a partition. Its Lag is 0 if it is known to consist of transaction markers and aborted

@@ -14,8 +14,12 @@ const maxNamed = 5
 
 // Sentences returns the account as lines of text, without the rates. They have users' text, which isn't escaped.
 func (a Account) Sentences() []string {
-	return slices.Concat(BlockedSentences(a.Rows), a.heldSentences(), a.progressSentences(), a.ageSentences(),
+	lines := slices.Concat(BlockedSentences(a.Rows), a.heldSentences(), a.progressSentences(), a.ageSentences(),
 		a.rebalanceSentences())
+	if a.Omission != "" {
+		lines = append(lines, a.Omission)
+	}
+	return lines
 }
 
 // perRow returns a sentence for each of the first rows that have a fact, and then the advice.

@@ -2,6 +2,9 @@ package lookup
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -23,21 +26,32 @@ const (
 func BlockingTransactions(ctx context.Context, client *kgo.Client, positions []lag.Position) []lag.Row {
 	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
 	defer cancel()
-	return lag.Blocked(ctx, lagSource(ctx, client, positions), positions)
+	source, _ := lagSource(ctx, client, positions) // the hint is omitted
+	return lag.Blocked(ctx, source, positions)
 }
 
 // Account returns the facts about a group, as it was at the time now. samples may be the zero value.
 func Account(ctx context.Context, client *kgo.Client, g lag.Group, samples *lag.Samples, now time.Time) lag.Account {
 	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
 	defer cancel()
-	return lag.Look(ctx, lagSource(ctx, client, g.Positions), g, samples, now)
+	source, err := lagSource(ctx, client, g.Positions)
+	account := lag.Look(ctx, source, g, samples, now)
+	if errors.Is(err, context.DeadlineExceeded) {
+		err = fmt.Errorf("no response within %v", searchTimeout)
+	}
+	if err != nil {
+		account.Omission = fmt.Sprintf("Open transactions and the ages of unread records weren't checked, because the "+
+			"Metadata request for the group's topics failed: %s.", strings.TrimSuffix(err.Error(), "."))
+	}
+	return account
 }
 
 // Sample adds a sample of a group, as it was at the time now.
 func Sample(ctx context.Context, client *kgo.Client, g lag.Group, samples *lag.Samples, now time.Time) *lag.Samples {
 	lookupCtx, cancel := context.WithTimeout(ctx, searchTimeout)
 	defer cancel()
-	return samples.Take(ctx, lagSource(lookupCtx, client, g.Positions), []lag.Group{g}, now, searchTimeout)
+	source, _ := lagSource(lookupCtx, client, g.Positions) // the next sample makes up for it, and Account reports it
+	return samples.Take(ctx, source, []lag.Group{g}, now, searchTimeout)
 }
 
 // NextRecord returns the first offset, at or after the given one, that may hold a record. Compaction and aborted
@@ -52,17 +66,17 @@ func NextRecord(ctx context.Context, client *kgo.Client, t kadm.TopicDetail, par
 }
 
 // lagSource looks up the brokers, the leaders of some partitions, and what the client may do with their topics.
-func lagSource(ctx context.Context, client *kgo.Client, positions []lag.Position) lag.Source {
+// After an error, the source is usable, but knows no leader.
+func lagSource(ctx context.Context, client *kgo.Client, positions []lag.Position) (_ lag.Source, err error) {
 	topics := kadm.TopicsSet{}
 	for _, p := range positions {
 		topics.Add(p.Topic, p.Partition)
 	}
 	b := brokers{client: client}
 	if len(topics) > 0 { // no topic would stand for all
-		// After an error, no partition has a leader.
-		b.metadata, _ = kadm.NewClient(client).Metadata(kadm.WithAuthorizedOps(ctx), topics.Topics()...)
+		b.metadata, err = kadm.NewClient(client).Metadata(kadm.WithAuthorizedOps(ctx), topics.Topics()...)
 	}
-	return lag.Client{Brokers: b}
+	return lag.Client{Brokers: b}, err
 }
 
 // brokers implements lag.Brokers.

@@ -2,11 +2,13 @@ package lookup_test
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
@@ -129,6 +131,23 @@ func TestBlockingTransactions_gives_up_on_an_unresponsive_broker(t *testing.T) {
 		got, took := s.search("admin", 2)
 		expect.Equal(s.t, "transactions", got, nil)
 		expect.Equal(s.t, "time waited", took, 2*time.Second)
+	})
+}
+
+func TestAccount_says_why_it_has_no_facts_without_metadata(t *testing.T) {
+	withShop(t, 0, 0, func(s shop) {
+		const omission = "Open transactions and the ages of unread records weren't checked, because the Metadata request " +
+			"for the group's topics failed: "
+		account := func(client *kgo.Client, topic string) []string {
+			g := lag.Group{ID: "g", HasMembers: true, Positions: []lag.Position{{ID: lag.ID{Topic: topic}, End: 3, Lag: 3}}}
+			return lookup.Account(s.t.Context(), client, g, &lag.Samples{}, time.Now()).Sentences()
+		}
+		expect.Equal(s.t, "account after a denial", account(s.client("reader"), "secret"),
+			[]string{omission + strings.TrimSuffix(kerr.TopicAuthorizationFailed.Error(), ".") + "."})
+
+		testkit.Must(s.brokers.Control().Fail(s.t.Context(), faults.Rule{API: "Metadata", NoAnswer: true}))
+		expect.Equal(s.t, "account without a response", account(s.client("admin"), "orders"),
+			[]string{omission + "no response within 2s."})
 	})
 }
 
