@@ -5,7 +5,8 @@ Each line has the median ratio of the rounds, and the median cost of both sides.
 command and the broker together, except for the listings, whose cost is wall time. Records have two shapes: "events"
 are CloudEvents of 530 bytes, and "logs" are small, nested, and have escapes and other scripts.
 
-The suites are records, imports, resets and listings.
+The suites are records, imports, resets, listings and operations. The last compares 10,000 clients and 1,000 partitions
+with ten of each, and a broker that keeps freeing space for its disk budget with one that has no budget.
 
 Searches read 100,000 records, as do consume --json and the imports. Download and the other consumers read 1,000,000.
 The producers send 200,000, and a POST has 50,000. An export is the output of consume --json, whose values are strings.
@@ -24,6 +25,7 @@ import re
 import resource
 import socket
 import statistics
+import struct
 import subprocess
 import tempfile
 import time
@@ -289,6 +291,52 @@ def listings(directory: Path, options: argparse.Namespace) -> Iterator[Compariso
         yield "one topic among many", work, peer
 
 
+def connect(b: Broker, client_id: str) -> socket.socket:
+    """Returns a connection that has named its software with ApiVersions."""
+    host, port = b.kafka.split(":")
+    connection = socket.create_connection((host, int(port)))
+    request = struct.pack(">hhih", 18, 3, 1, len(client_id)) + client_id.encode() + b"\0\x06bench\x041.0\0"
+    connection.sendall(struct.pack(">i", len(request)) + request)
+    connection.recv(4096)
+    return connection
+
+
+def operations(directory: Path, options: argparse.Namespace) -> Iterator[Comparison]:
+    _, max_files = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (max_files, max_files))
+    make, rng = {"events": event, "logs": log}[options.shape], random.Random(1)
+    lines = write_lines(directory / "values", (make(i, rng) for i in range(500 * options.percent)))
+
+    def command(b: Broker, arguments: str) -> Callable[[], float]:
+        return b.cost(f"{KBROKER} {arguments} -b {b.kafka} 2>&1")
+
+    def get(b: Broker, path: str) -> Callable[[], float]:
+        return b.cost(lambda: b.call("GET", path))
+
+    with running(directory / "a") as large, running(directory / "b") as small:
+        for b, partitions in ((large, 10 * options.percent), (small, 10)):
+            b.call("POST", "/v1/topics", [{"name": "orders", "partitions": partitions}])
+            shell(f"{KBROKER} group reset-offsets billing orders --to start --create -b {b.kafka}")
+            shell(f"kcat -b {b.kafka} -P -t orders -X sticky.partitioning.linger.ms=0 <{lines}")
+        yield "group describe", command(large, "group describe billing"), command(small, "group describe billing")
+        yield "a group in the console", get(large, "/ui/api/group?group=billing"), get(small, "/ui/api/group?group=billing")
+
+        with contextlib.ExitStack() as connections:
+            for b, count in ((large, 100 * options.percent), (small, 10)):
+                for i in range(count):
+                    connection = connections.enter_context(connect(b, f"service-{i}"))
+                    if i % 20 == 0:  # it is still listed, and a limit of 20,000 files is enough for the broker
+                        connection.close()
+            yield "client", command(large, "client"), command(small, "client")
+            for name, path in (("clients in the API", "/v1/clients"), ("clients in the console", "/ui/api/clients")):
+                yield name, get(large, path), get(small, path)
+
+    with running(directory / "c", "--topic=out:3", "--disk-budget=64MiB") as short, running(directory / "d") as roomy:
+        roomy.call("POST", "/v1/topics", [{"name": "out", "partitions": 3}])
+        work, peer = (b.cost(f"cat {f'{lines} ' * 10} | kcat -b {b.kafka} -P -t out") for b in (short, roomy))
+        yield "produce within a budget", work, peer
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--rounds", type=int, default=3)
@@ -297,7 +345,7 @@ def main() -> None:
     parser.add_argument("--only", default="", help="a regular expression for a suite, such as records, then /NAME")
     options = parser.parse_args()
     only_suite, _, only_name = options.only.partition("/")
-    for suite in (records, imports, resets, listings):
+    for suite in (records, imports, resets, listings, operations):
         if not re.search(only_suite, suite.__name__):
             continue
         with tempfile.TemporaryDirectory() as directory:
