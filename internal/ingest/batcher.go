@@ -1,37 +1,43 @@
 package ingest
 
-import "github.com/kbroker/kbroker/storage/batch"
+import (
+	"iter"
 
-// Batcher builds the batches that repeated calls of NextBatch would, from records that arrive one at a time.
+	"github.com/kbroker/kbroker/storage/batch"
+)
+
+// Batcher builds the batches that repeated calls of NextBatch would, all in the same memory. Allocating each batch
+// would take much of the time of a reset that writes records.
 type Batcher struct {
 	maxBytes int
-	current  *batch.Builder
-	// reservedBytes is the size up to which current has memory.
-	reservedBytes int
-	full          [][]byte
+	builder  *batch.Builder
+	built    []byte
 }
 
-// batcherGrowth is the factor by which a Batcher's buffer grows. The small steps of append would allocate five times a
-// batch's size, which would take most of the time of a reset that writes records.
-const batcherGrowth = 4
-
-// NewBatcher returns a Batcher for batches of up to maxBytes.
-func NewBatcher(maxBytes int) *Batcher {
-	return &Batcher{maxBytes: maxBytes, current: batch.NewBuilder()}
+// NewBatcher returns a Batcher for batches of up to maxBytes. recordBytes is the most that the records of one call of
+// Batches are expected to take.
+func NewBatcher(maxBytes, recordBytes int) *Batcher {
+	size := min(maxBytes, batch.HeaderSize+recordBytes)
+	b := &Batcher{maxBytes: maxBytes, builder: batch.NewBuilder(), built: make([]byte, size)}
+	b.builder.Grow(size)
+	return b
 }
 
-// Add adds a copy of a record.
-func (b *Batcher) Add(r Record) {
-	if !hasSpace(b.current, r, b.maxBytes) {
-		b.full = append(b.full, b.current.Build())
-		b.current.Reset()
+// Batches iterates over the encoded batches of some records. Each is valid until the next one is built.
+func (b *Batcher) Batches(records iter.Seq[Record]) iter.Seq[[]byte] {
+	return func(yield func([]byte) bool) {
+		b.builder.Reset()
+		for r := range records {
+			if !hasSpace(b.builder, r, b.maxBytes) {
+				if !yield(b.builder.BuildIn(b.built)) {
+					return
+				}
+				b.builder.Reset()
+			}
+			b.builder.Append(r.TimestampMillis, r.Key, r.Value, r.Headers...)
+		}
+		if b.builder.Len() > 0 {
+			yield(b.builder.BuildIn(b.built))
+		}
 	}
-	if needed := b.current.Size() + r.MaxBytes(); needed > b.reservedBytes {
-		b.reservedBytes = max(needed, min(batcherGrowth*b.reservedBytes, b.maxBytes))
-		b.current.Grow(b.reservedBytes - b.current.Size())
-	}
-	b.current.Append(r.TimestampMillis, r.Key, r.Value, r.Headers...)
 }
-
-// Batches returns the encoded batches. It must be called once, after at least one call of Add.
-func (b *Batcher) Batches() [][]byte { return append(b.full, b.current.Build()) }

@@ -101,10 +101,16 @@ func (b *Builder) Size() int { return HeaderSize + len(b.records) }
 
 // Build returns the batch, including its checksum, in a new slice. The caller can then add more records and call Build
 // again. It panics if SetCodec was given an invalid codec, or if the batch exceeds 2 GiB; both are programming errors.
-func (b *Builder) Build() []byte {
+func (b *Builder) Build() []byte { return b.BuildIn(nil) }
+
+// BuildIn is like Build, but overwrites buffer if its capacity is at least Size.
+func (b *Builder) BuildIn(buffer []byte) []byte {
+	if cap(buffer) < b.Size() {
+		buffer = make([]byte, 0, b.Size())
+	}
 	h := b.h
 	h.Attributes |= int16(b.codec)
-	out := make([]byte, HeaderSize, HeaderSize+len(b.records))
+	out := buffer[:HeaderSize]
 	if b.codec == None {
 		out = append(out, b.records...)
 	} else {

@@ -35,13 +35,43 @@ type preparedRecord struct {
 	hasTimestamp bool
 }
 
+// millisAt returns the record's timestamp if the file is applied at a time.
+func (r *preparedRecord) millisAt(nowMillis int64) int64 {
+	if r.hasTimestamp {
+		return r.TimestampMillis
+	}
+	return nowMillis
+}
+
 // preparedRecords holds all records of a topic, and what their encoding depends on. It is immutable once it is cached.
 type preparedRecords struct {
-	records    []preparedRecord
+	records    []*preparedRecord
 	bytes      int
 	partitions int32
 	// schemas identifies the schema of each subject that the records use.
 	schemas map[schemaLookup]schemaIdentity
+}
+
+// pack moves the records, and their keys and values, next to each other. Encoding leaves them scattered among its
+// garbage, and a reset would spend much of its time waiting for memory.
+func (p *preparedRecords) pack() {
+	size := 0
+	for _, r := range p.records {
+		size += len(r.Key) + len(r.Value)
+	}
+	packed, data := make([]preparedRecord, len(p.records)), make([]byte, 0, size)
+	moved := func(b []byte) []byte {
+		if b == nil {
+			return nil
+		}
+		data = append(data, b...)
+		return data[len(data)-len(b):]
+	}
+	for i, r := range p.records {
+		packed[i] = *r
+		packed[i].Key, packed[i].Value = moved(r.Key), moved(r.Value)
+		p.records[i] = &packed[i]
+	}
 }
 
 // schemaLookup asks for a schema by its GUID, by its ID, or as the latest of a subject.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"math"
 	"strings"
 
@@ -16,34 +17,66 @@ import (
 	"github.com/kbroker/kbroker/storage/batch"
 )
 
-// encodedRecords holds the records of a topic, ready to be appended.
+// encodedRecords holds the validated records of a topic.
 type encodedRecords struct {
-	// batches holds the batches of each partition that has records.
-	batches       map[int32]*ingest.Batcher
-	maxBatchBytes int
+	// partitions is indexed by partition.
+	partitions []partitionRecords
+	// nowMillis is the timestamp of the records that have none.
+	nowMillis int64
 	// oldestMillis is the earliest timestamp, and oldestIndex the position of its record in the file.
 	oldestMillis int64
 	oldestIndex  int
 }
 
-func newEncodedRecords(maxBatchBytes int) *encodedRecords {
-	return &encodedRecords{batches: map[int32]*ingest.Batcher{}, maxBatchBytes: maxBatchBytes, oldestMillis: math.MaxInt64}
+type partitionRecords struct {
+	records []*preparedRecord
+	// maxBytes is an upper bound for their size in batches.
+	maxBytes int
 }
 
-func (e *encodedRecords) add(index int, r preparedRecord) {
-	if e.batches[r.partition] == nil {
-		e.batches[r.partition] = ingest.NewBatcher(e.maxBatchBytes)
+func newEncodedRecords(partitions int32) *encodedRecords {
+	return &encodedRecords{partitions: make([]partitionRecords, partitions), oldestMillis: math.MaxInt64}
+}
+
+func (e *encodedRecords) add(index int, r *preparedRecord, millis int64) {
+	p := &e.partitions[r.partition]
+	p.records = append(p.records, r)
+	p.maxBytes += r.MaxBytes()
+	if !r.hasTimestamp {
+		e.nowMillis = millis
 	}
-	e.batches[r.partition].Add(r.Record)
-	if r.TimestampMillis < e.oldestMillis {
-		e.oldestMillis = r.TimestampMillis
+	if millis < e.oldestMillis {
+		e.oldestMillis = millis
 		e.oldestIndex = index
+	}
+}
+
+func (e *encodedRecords) newBatcher(maxBatchBytes int) *ingest.Batcher {
+	largest := 0
+	for _, p := range e.partitions {
+		largest = max(largest, p.maxBytes)
+	}
+	return ingest.NewBatcher(maxBatchBytes, largest)
+}
+
+// take iterates over the records of a partition, and releases them.
+func (e *encodedRecords) take(partition int) iter.Seq[ingest.Record] {
+	records := e.partitions[partition].records
+	e.partitions[partition].records = nil
+	return func(yield func(ingest.Record) bool) {
+		for _, r := range records {
+			stamped := r.Record
+			stamped.TimestampMillis = r.millisAt(e.nowMillis)
+			if !yield(stamped) {
+				return
+			}
+		}
 	}
 }
 
 // prepareRecords calls do for each record of a planned topic, which it takes from the cache or else encodes.
 func (t Target) prepareRecords(ctx context.Context, planned topic, schemas *recordSchemas, c *cache,
-	do func(int, preparedRecord) error) error {
+	do func(int, *preparedRecord) error) error {
 	if cached := c.recordsOf(ctx, planned, schemas); cached != nil {
 		for i, r := range cached.records {
 			if err := do(i, r); err != nil {
@@ -62,7 +95,7 @@ func (t Target) prepareRecords(ctx context.Context, planned topic, schemas *reco
 	freeBytes := c.dropRecords(planned.Name)
 	for i, given := range planned.records.All() {
 		encoded, partition, err := preparer.Prepare(given, i)
-		r := preparedRecord{Record: encoded, partition: partition, hasTimestamp: !given.Timestamp.IsZero()}
+		r := &preparedRecord{Record: encoded, partition: partition, hasTimestamp: !given.Timestamp.IsZero()}
 		if err == nil {
 			err = do(i, r)
 		}
@@ -74,6 +107,7 @@ func (t Target) prepareRecords(ctx context.Context, planned topic, schemas *reco
 		}
 	}
 	if all.bytes <= freeBytes {
+		all.pack()
 		c.putRecords(planned.Name, all)
 	}
 	return nil
@@ -114,11 +148,14 @@ func (t Target) rulesOf(planned topic, schemas *registry.Registry) recordRules {
 	}
 }
 
-func (rules *recordRules) check(ctx context.Context, r ingest.Record) (err error) {
+// check validates a record with the timestamp millis.
+func (rules *recordRules) check(ctx context.Context, r *ingest.Record, millis int64) (err error) {
 	// Most records need no batch of their own, which costs more than all other steps of a reset.
 	var b batch.Batch
 	if mayBeTooLarge := batch.HeaderSize+r.MaxBytes() > rules.maxBatchBytes; mayBeTooLarge || rules.schemaRules.Enabled() {
-		b, _, err = ingest.NextBatch([]ingest.Record{r}, rules.maxBatchBytes)
+		stamped := *r
+		stamped.TimestampMillis = millis
+		b, _, err = ingest.NextBatch([]ingest.Record{stamped}, rules.maxBatchBytes)
 	}
 	switch {
 	case err != nil:
@@ -128,9 +165,9 @@ func (rules *recordRules) check(ctx context.Context, r ingest.Record) (err error
 			rules.maxBatchBytes)
 	case rules.compacted && r.Key == nil:
 		return errors.New("a record of a compacted topic needs a key")
-	case rules.usesCreateTime && rules.nowMillis-r.TimestampMillis > rules.maxBeforeMillis:
+	case rules.usesCreateTime && rules.nowMillis-millis > rules.maxBeforeMillis:
 		return errors.New("the timestamp is earlier than message.timestamp.before.max.ms allows")
-	case rules.usesCreateTime && r.TimestampMillis-rules.nowMillis > rules.maxAfterMillis:
+	case rules.usesCreateTime && millis-rules.nowMillis > rules.maxAfterMillis:
 		return errors.New("the timestamp is later than message.timestamp.after.max.ms allows")
 	case !rules.schemaRules.Enabled():
 		return nil

@@ -121,18 +121,21 @@ func (t Target) createTopic(ctx context.Context, planned topic, records encodedR
 		return err
 	}
 
+	batcher := records.newBatcher(t.maxBatchBytes(planned))
 	t.awaitRecords(ctx, planned.Name, 0) // wait for the leaders, since repeating an append could duplicate it
-	for _, partition := range slices.Sorted(maps.Keys(records.batches)) {
-		to := storage.TopicPartition{Topic: planned.Name, Partition: partition}
-		batches := records.batches[partition].Batches()
-		for _, b := range batches {
+	for partition := range records.partitions {
+		to := storage.TopicPartition{Topic: planned.Name, Partition: int32(partition)}
+		isFirst := true
+		for b := range batcher.Batches(records.take(partition)) {
 			if err := t.Append(ctx, to, b); err != nil {
 				return planned.source.at("records").errorf("topic %s was created, but writing its records failed: %s. "+
 					"Delete the topic to have it created again", planned.Name, err.Error())
 			}
+			if isFirst {
+				t.noteIfExpired(planned, to.Partition, b)
+			}
+			isFirst = false
 		}
-		t.noteIfExpired(planned, partition, batches[0])
-		delete(records.batches, partition) // the log has its own copy
 	}
 	return nil
 }

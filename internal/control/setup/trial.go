@@ -29,7 +29,7 @@ func (f *File) CheckReset(ctx context.Context, t Target) error {
 		if declared.Partitions <= 0 {
 			declared.Partitions = int32(t.settingsOf(topic{}).Int(config.Broker, "num.partitions"))
 		}
-		if err := t.encodeOrPostpone(ctx, p, declared, preview, func(int, preparedRecord) {}); err != nil {
+		if err := t.encodeOrPostpone(ctx, p, declared, preview, func(int, *preparedRecord, int64) {}); err != nil {
 			return err
 		}
 	}
