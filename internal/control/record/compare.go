@@ -43,7 +43,7 @@ const maxExactInteger = 1 << 53
 // losesDigits reports whether a valid document has a number that doesn't survive a tool that reads it as a double.
 func losesDigits(document []byte) bool {
 	for literal := range jsontext.Numbers(document) {
-		if len(literal) <= exactDigits && !bytes.ContainsAny(literal, "eE") {
+		if len(literal) <= ExactDigits && !bytes.ContainsAny(literal, "eE") {
 			continue
 		}
 		n := json.Number(literal)
@@ -90,8 +90,8 @@ func restoreDigits(original, shown []byte) ([]byte, error) {
 	return r.out, r.err
 }
 
-// exactDigits is how many digits of a number survive the conversion to a double.
-const exactDigits = 15
+// ExactDigits is how many digits of a number survive the conversion to a double.
+const ExactDigits = 15
 
 // hasLongNumber is a quick test that is true if rounding changes the digits of a number in a document.
 func hasLongNumber(document []byte) bool {
@@ -102,7 +102,7 @@ func hasLongNumber(document []byte) bool {
 		} else if c != '.' {
 			digits = 0
 		}
-		if digits > exactDigits {
+		if digits > ExactDigits {
 			return true
 		}
 	}
