@@ -9,6 +9,7 @@ import (
 
 	"github.com/kbroker/kbroker/internal/base/jsontext"
 	"github.com/kbroker/kbroker/internal/base/text"
+	"github.com/kbroker/kbroker/internal/registry/serde"
 )
 
 // searchTerm is a case-insensitive search text. A hexadecimal text such as "0x00ff" also matches the corresponding
@@ -71,9 +72,7 @@ func (n *searchTerm) in(b []byte) bool {
 func (n *searchTerm) inBytes(b []byte) bool { return n.binary != nil && bytes.Contains(b, n.binary) }
 
 func (n *searchTerm) inText(b []byte) bool {
-	var buffer [1 << 10]byte // for most records, this saves an allocation
-	lower := text.AppendLower(buffer[:0], b)
-	return slices.ContainsFunc(n.forms, func(form []byte) bool { return bytes.Contains(lower, form) })
+	return slices.ContainsFunc(n.forms, func(form []byte) bool { return text.ContainsLower(b, form) })
 }
 
 func (n *searchTerm) inContent(c content) bool {
@@ -85,6 +84,12 @@ func (n *searchTerm) inContent(c content) bool {
 		return n.in(c.number.text) || n.inBytes(c.raw)
 	}
 	return n.in(c.raw) || (c.readable() != nil && n.in(c.readable()))
+}
+
+// rulesOut reports whether a key or value is searched only as it is stored, and doesn't match. That holds for most
+// records of a search, and preparing their content would take longer than searching it.
+func (n *searchTerm) rulesOut(r *record, part serde.Part, raw []byte, as *format) bool {
+	return n != nil && as.isAutomatic() && !mayHaveSchemaID(raw, r.schemaHeaders(part)) && !n.in(raw)
 }
 
 // recordFilter selects records. All conditions that are set must match.
@@ -159,6 +164,9 @@ func (f *recordFilter) matchingHeader(r *record) (name, value []byte, ok bool) {
 
 // matchRecord returns the key and value of a record, and whether it matches f.
 func (c *call) matchRecord(f *recordFilter, r *record) (key, value content, ok bool) {
+	if f.key.rulesOut(r, serde.Key, r.key, &f.keyAs) || f.value.rulesOut(r, serde.Value, r.value, &f.valueAs) {
+		return key, value, false
+	}
 	if f.searchesHeaders() {
 		if _, _, ok := f.matchingHeader(r); !ok {
 			return key, value, false

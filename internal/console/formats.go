@@ -21,6 +21,9 @@ type format struct {
 	ref     schemaRef
 }
 
+// isAutomatic reports whether the user has made no choice.
+func (f *format) isAutomatic() bool { return f.number == "" && f.schema == nil }
+
 // format returns the choice that a parameter makes.
 func (c *call) format(param string) (format, error) {
 	text := c.query.Get(param)
@@ -58,7 +61,7 @@ func (c *call) format(param string) (format, error) {
 	return f, nil
 }
 
-func (f format) decode(raw []byte) (document []byte, unknown protobuf.UnknownField, err error) {
+func (f *format) decode(raw []byte) (document []byte, unknown protobuf.UnknownField, err error) {
 	if f.message != nil {
 		return f.message.ToJSON(raw, protobuf.Written)
 	}

@@ -31,16 +31,27 @@ func (c *Console) newCodec() *serde.Codec {
 func (c *call) decodeKey(r *record) content   { return c.decode(r, serde.Key, r.key) }
 func (c *call) decodeValue(r *record) content { return c.decode(r, serde.Value, r.value) }
 
-func (c *call) decode(r *record, part serde.Part, raw []byte) content {
-	if c.codec == nil || c.internal(r.Topic) {
-		return content{raw: raw}
-	}
-	var headers []serde.Header
+// schemaHeaders returns the header that has the schema ID of the key or value, if there is one.
+func (r *record) schemaHeaders(part serde.Part) (headers []serde.Header) {
 	for name, value := range r.headers.All() {
 		if string(name) == part.HeaderKey() {
 			// If the header is repeated, use its last value.
 			headers = append(headers[:0], serde.Header{Key: part.HeaderKey(), Value: value})
 		}
+	}
+	return headers
+}
+
+// mayHaveSchemaID is a quick test that is true for all data that the codec decodes.
+func mayHaveSchemaID(raw []byte, schemaHeaders []serde.Header) bool {
+	const magicByte = 0
+	return len(schemaHeaders) > 0 || (len(raw) > 0 && raw[0] == magicByte)
+}
+
+func (c *call) decode(r *record, part serde.Part, raw []byte) content {
+	headers := r.schemaHeaders(part)
+	if !mayHaveSchemaID(raw, headers) || c.codec == nil || c.internal(r.Topic) {
+		return content{raw: raw}
 	}
 	d, err := c.codec.Decode(c.ctx, r.Topic, part, raw, headers)
 	switch {
