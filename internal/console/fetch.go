@@ -54,8 +54,26 @@ var errStopScan = errors.New("the scan was stopped early")
 // scan passes to the callback every record of a partition in the offset range s, in order. It skips transaction
 // markers.
 func (k *kafka) scan(ctx context.Context, id partitionID, s span, each func(*record) error) error {
+	return k.scanKeeping(ctx, nil, id, s, each)
+}
+
+// windowScanner returns the scanner for one merge.
+func (k *kafka) windowScanner(backward bool) scanner {
+	kept := &keptFetches{backward: backward, byPartition: map[partitionID]keptFetch{}}
+	return func(ctx context.Context, id partitionID, s span, each func(*record) error) error {
+		return k.scanKeeping(ctx, kept, id, s, each)
+	}
+}
+
+func (k *kafka) scanKeeping(ctx context.Context, kept *keptFetches, id partitionID, s span,
+	each func(*record) error) error {
+	previous := kept.of(id)
 	for size := int32(firstFetchBytes); s.start < s.end; size = min(2*size, maxFetchBytes) {
-		p, err := k.fetchAcrossLeaders(ctx, id, s.start, size, readCommitted)
+		var err error
+		p := previous.response
+		if !previous.has(s.start) {
+			p, err = k.fetchAcrossLeaders(ctx, id, s.start, size, readCommitted)
+		}
 		if err == nil && p.ErrorCode == kerr.OffsetOutOfRange.Code { // retention deleted the records in the meantime
 			if start := k.offsetsAt(ctx, []partitionID{id}, offsetspec.Earliest)[id]; start > s.start {
 				s.start = start
@@ -68,6 +86,9 @@ func (k *kafka) scan(ctx context.Context, id partitionID, s span, each func(*rec
 		}
 		if err == nil {
 			err = brokerError(p.ErrorCode, nil)
+		}
+		if err == nil && stable {
+			kept.offer(id, p, size == firstFetchBytes)
 		}
 		next := s.start
 		if err == nil {
@@ -179,7 +200,7 @@ func eachRecord(id partitionID, p *kmsg.FetchResponseTopicPartition, s span, sta
 		case h.IsControl():
 			transactions.PassMarker(h.ProducerID, h.BaseOffset)
 			continue
-		case h.BaseOffset >= s.end:
+		case h.BaseOffset >= s.end, next <= s.start:
 			continue
 		case !h.IsTransactional():
 		case !stable:

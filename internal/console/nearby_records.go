@@ -103,7 +103,8 @@ func (c *call) showNearbyRecords() (any, error) {
 
 	// One more record is read in each direction, which shows whether there is another page.
 	read := func(s span, backward bool, wanted int) (rows []*recordRow, more bool, err error) {
-		m := merge{scan: c.scan, pick: pick, backward: backward, limit: wanted + 1, lanes: []*lane{newLane(id, s)}}
+		m := merge{scan: c.windowScanner(backward), pick: pick, backward: backward, limit: wanted + 1,
+			lanes: []*lane{newLane(id, s)}}
 		rows, err = m.run(c.ctx, time.Now().Add(callTimeout))
 		return rows[:min(len(rows), wanted)], len(rows) > wanted, err
 	}

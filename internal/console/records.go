@@ -187,7 +187,8 @@ func (c *call) searchRecords() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	m := merge{scan: c.scan, backward: c.query.Get("from") == "", limit: pageRows, pick: pick}
+	backward := c.query.Get("from") == ""
+	m := merge{scan: c.windowScanner(backward), backward: backward, limit: pageRows, pick: pick}
 	found := foundRecords{Rest: offsetRanges{}, Ranges: offsetRanges{}, Epoch: s.epoch}
 	var missing []partitionID
 	for _, id := range s.ids {
