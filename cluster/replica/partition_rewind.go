@@ -44,7 +44,7 @@ func (p *Partition) ApplyRewinds(leaderEpoch int32, history storage.Rewinds, lea
 	defer l.SuspendCompaction()()
 
 	s, end := p.state.Load(), l.LogEndOffset()
-	cut := followerCut(l, s, history, leader.LogStart)
+	cut := p.followerCut(l, s, history, leader.LogStart)
 	// An electable replica may remove only what a mirror's leader has removed, and hasn't committed again.
 	belowCommitted := cut.Offset < leader.HighWatermark || !s.mirrorState.IsMirror()
 	if cut.Offset < end && belowCommitted {
@@ -71,11 +71,13 @@ func (p *Partition) ApplyRewinds(leaderEpoch int32, history storage.Rewinds, lea
 }
 
 // followerCut returns what a follower must remove in order to adopt its leader's history.
-func followerCut(l *storage.Log, s *partitionState, history storage.Rewinds, leaderStart int64) storage.Cut {
+func (p *Partition) followerCut(l *storage.Log, s *partitionState, history storage.Rewinds,
+	leaderStart int64) storage.Cut {
 	own, start, end := l.Rewinds(), l.LogStartOffset(), l.LogEndOffset()
 	common := own.CommonEnd(history)
-	// Records from after the promotion show that only the list is outdated, as after an upgrade.
-	hasLaterRecords := l.LatestEpoch() > max(own.Latest().LeaderEpoch(), history.Latest().LeaderEpoch())
+	// Committed records from after the promotion show that only the list is outdated, as after an upgrade. Uncommitted
+	// ones can follow a history that no other replica has seen.
+	hasLaterRecords := l.EpochOf(p.committedEnd(l)-1) > max(own.Latest().LeaderEpoch(), history.Latest().LeaderEpoch())
 	switch {
 	case hasLaterRecords && !s.mirrorState.IsMirror():
 		return storage.Cut{Offset: end}

@@ -85,6 +85,14 @@ func (w *simMirror) resume() {
 	}
 }
 
+// promoteAndProduce promotes the topic, and appends a client's record to the leader's log.
+func (w *simMirror) promoteAndProduce() {
+	w.view.Mirror = metadata.Promoted
+	w.raise(w.info.LeaderEpoch + 1)
+	own := testkit.Must(batch.Parse(batch.NewBuilder().Append(1, []byte("own"), []byte("1")).Build()))
+	testkit.Must(w.replicas[w.info.Leader].Append(replica.AppendRequest{Batch: own, Acks: -1}))
+}
+
 func isZero(end int64) bool { return end == 0 }
 
 // catchUp lets the given replicas fetch until they have all records. They are then the ISR.
@@ -169,6 +177,18 @@ func TestMirror_that_is_copied_again_corrects_a_follower_that_returns_after_the_
 	w.raise(w.info.LeaderEpoch + 1)
 	w.follow(1, 2)
 	w.wantTables("last=1 x=1")
+}
+
+func TestMirror_that_is_promoted_during_a_copy_corrects_a_former_leader_with_uncommitted_records(t *testing.T) {
+	w := newCompactedMirror(t, append([]string{"k=1"}, filler()...)...)
+	w.missTombstone("k")
+	w.copyUntil(isZero)
+	w.copyUntil(func(end int64) bool { return end > 0 })
+	w.promoteAndProduce()
+
+	w.lead(1) // it has not noticed the copy
+	w.follow(0, 2)
+	w.wantTables("k=1 x=1")
 }
 
 func TestMirror_that_is_copied_again_is_not_committed_by_a_follower_with_the_former_records(t *testing.T) {
@@ -406,12 +426,8 @@ func TestMirror_keeps_the_records_of_an_upgraded_broker_that_has_replicated_the_
 	w.catchUp(0, 1, 2)
 	w.missTombstone("deleted")
 	w.catchUp(0, 1, 2)
-	w.view.Mirror = metadata.Promoted
-	w.raise(w.info.LeaderEpoch + 1)
-	own := sourceBatch(3, 3, w.info.LeaderEpoch)
-	for _, p := range w.replicas {
-		testkit.Must(p.OpenedLog().AppendAsFollower(w.now.UnixMilli(), own))
-	}
+	w.promoteAndProduce()
+	w.follow(1, 2)
 
 	w.older = nil
 	w.replicateTo(2)
