@@ -185,7 +185,7 @@ func (n *Node) executeDiskPlan(ctx context.Context, plan diskbudget.Plan, short 
 	}
 
 	if plan.FreeSpace {
-		deleted := n.freeDiskSpace(ctx, plan, usedBytes, all.uploadingBytes+all.activeBytes)
+		deleted := n.freeDiskSpace(ctx, plan, usedBytes, all.uploadingBytes)
 		outcome.Freed = outcome.Freed || deleted
 		outcome.UsedBytes = n.disk.measure()
 	}

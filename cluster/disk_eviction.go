@@ -12,8 +12,6 @@ import (
 type eviction struct {
 	// bytes were deleted, and pending uploads will free uploadingBytes.
 	bytes, uploadingBytes int64
-	// activeBytes can be freed in the same way, once their segments are rolled.
-	activeBytes int64
 }
 
 // evictTiered deletes approximately the given number of bytes of a room's local segments that are intact in the object
@@ -44,12 +42,16 @@ func (n *Node) evictTiered(ctx context.Context, from *room, bytes int64) (e evic
 	}
 	n.eachOpen(ctx, func(p *replica.Partition) {
 		l := p.OpenedLog()
-		if p.RemoteLog() != nil && from.holds(l) && l.Err() == nil && !l.Config().Tiering.CopyDisabled {
+		if isUploaded(p, l) && from.holds(l) && l.Err() == nil {
 			e.uploadingBytes += l.Size() - l.ActiveBytes()
-			e.activeBytes += l.ActiveBytes()
 		}
 	})
 	return e
+}
+
+// isUploaded reports whether the closed segments of a partition's log are copied to the object store.
+func isUploaded(p *replica.Partition, l *storage.Log) bool {
+	return p.RemoteLog() != nil && !l.Config().Tiering.CopyDisabled
 }
 
 // uploadedBytes returns the size of the local segments that the remote logs cover.

@@ -177,14 +177,15 @@ func (n *Node) rollForRoom(ctx context.Context, usedBytes int64) {
 		var active []diskbudget.ActiveSegment[*replica.Partition]
 		n.eachOpen(ctx, func(p *replica.Partition) {
 			if l := p.OpenedLog(); l.Err() == nil && r.holds(l) {
-				active = append(active, diskbudget.ActiveSegment[*replica.Partition]{Log: p, Bytes: l.ActiveBytes()})
+				active = append(active, diskbudget.ActiveSegment[*replica.Partition]{Log: p, Bytes: l.ActiveBytes(),
+					Uploaded: isUploaded(p, l)})
 			}
 		})
 
 		now, compacted := n.cfg.Clock.NowMillis(), false
 		for _, s := range diskbudget.ChooseRolls(active, left) {
 			if l := s.Log.OpenedLog(); l != nil && ctx.Err() == nil {
-				s.Log.RollEarly(l, now, diskbudget.MinRollBytes)
+				s.Log.RollEarly(l, now, min(s.Bytes, diskbudget.MinRollBytes))
 				compacted = compacted || l.Config().Compact
 			}
 		}

@@ -114,12 +114,31 @@ func (r Room) MayNeedRolls(logBytes int64) bool {
 type ActiveSegment[T any] struct {
 	Log   T
 	Bytes int64
+	// Uploaded is set if the segment goes to tiered storage once it is closed.
+	Uploaded bool
+}
+
+// minUploadBytes returns the size of the smallest segment that is rolled for an upload. Its files don't stay, so that
+// is below MinRollBytes if the smaller ones of that many partitions could take much of the capacity.
+func (r Room) minUploadBytes(partitions int64) int64 {
+	return min(MinRollBytes, r.capacityBytes/activeDivisor/partitions+1)
 }
 
 // ChooseRolls returns the active segments that have reached SegmentBytes, and as many of the next largest as must be
-// rolled to make the others small beside the room. It ignores those below MinRollBytes, and reuses the slice.
+// rolled to make the others small beside the room. It ignores those that are too small, and reuses the slice.
 func ChooseRolls[T any](active []ActiveSegment[T], r Room) []ActiveSegment[T] {
-	active = slices.DeleteFunc(active, func(s ActiveSegment[T]) bool { return s.Bytes < MinRollBytes })
+	uploaded := int64(0)
+	for _, s := range active {
+		if s.Uploaded {
+			uploaded++
+		}
+	}
+	active = slices.DeleteFunc(active, func(s ActiveSegment[T]) bool {
+		if s.Uploaded {
+			return s.Bytes < r.minUploadBytes(uploaded)
+		}
+		return s.Bytes < MinRollBytes
+	})
 	slices.SortFunc(active, func(a, b ActiveSegment[T]) int { return cmp.Compare(b.Bytes, a.Bytes) })
 
 	allowed := r.FreeBytes / activeDivisor

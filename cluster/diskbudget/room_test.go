@@ -1,6 +1,7 @@
 package diskbudget
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/kbroker/kbroker/internal/testutil/expect"
@@ -32,6 +33,17 @@ func TestChooseRolls_leaves_at_most_a_quarter_of_the_free_space_in_large_active_
 		}
 		expect.Equal(t, name, rolled, c.want)
 	}
+}
+
+func TestChooseRolls_lets_no_number_of_tiered_partitions_fill_the_budget(t *testing.T) {
+	const budget, activeBytes = 16 << 20, 40 << 10
+	rolls := func(partitions int, uploaded bool) int {
+		active := slices.Repeat([]ActiveSegment[int]{{Bytes: activeBytes, Uploaded: uploaded}}, partitions)
+		return len(ChooseRolls(active, Room{FreeBytes: 4 * activeBytes, capacityBytes: budget}))
+	}
+	expect.Equal(t, "rolls of many tiered partitions", rolls(300, true), 299)
+	expect.Equal(t, "rolls of tiered partitions below a quarter of the budget", rolls(100, true), 0)
+	expect.Equal(t, "rolls of local partitions", rolls(300, false), 0)
 }
 
 func TestRoom_nothing_is_rolled_below_a_segment_and_a_fifth_of_the_budget(t *testing.T) {

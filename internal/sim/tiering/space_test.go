@@ -55,3 +55,28 @@ func TestDiskBudget_a_full_follower_gets_back_in_sync(t *testing.T) {
 		w.wantRecords(values)
 	})
 }
+
+// writeToEach writes a record of 10 kB to each of the first partitions.
+func (w *world) writeToEach(partitions int32) {
+	// While franz-go waits for a producer ID, its other brokers' queues wait for a mutex, which stops virtual time.
+	cl := w.client(kgo.DisableIdempotentWrite())
+	var records []*kgo.Record
+	for partition := range partitions {
+		records = append(records, &kgo.Record{Partition: partition, Value: make([]byte, 10_000)})
+	}
+	testkit.Check(w.t, cl.ProduceSync(testkit.Within(w.t, waitTimeout), records...).FirstErr())
+}
+
+func TestDiskBudget_deletes_early_beside_quiet_tiered_partitions(t *testing.T) {
+	const partitions = 48
+	dir, location := t.TempDir(), t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorldWith(t, map[string][]string{"tiered-storage": {location}, "data-dir": {dir}, "disk-budget": {"16MiB"},
+			"disk-budget-soft": {"85"}}, partitions, oneLargeSegment)
+		for range 6 {
+			w.writeToEach(partitions)
+		}
+		testkit.CreateTopic(t, w.client(), "local", 1, 1)
+		w.writeLarge(w.client(kgo.DefaultProduceTopic("local")), 180)
+	})
+}
