@@ -42,7 +42,8 @@ type access struct {
 	protocol *config.Protocol
 	// logins has the settings for each SASL mechanism. It is empty without SASL.
 	logins []kafkaclient.Settings
-	// isLoginOptional is set if the user is the service's first one. The listeners without SASL are then tried last.
+	// isLoginOptional is set if the user is the service's first one, who may not be an administrator. The listeners
+	// without SASL are then tried first.
 	isLoginOptional bool
 	tls             func(host string) *tls.Config
 }
@@ -178,7 +179,7 @@ func (a access) endpoints(status httpapi.ClusterStatus) ([]endpoint, error) {
 		}
 	}
 	if a.isLoginOptional {
-		usable = append(usable, others...)
+		usable = append(others, usable...)
 	}
 	switch {
 	case len(usable) > 0:

@@ -223,3 +223,16 @@ func TestAccess_uses_the_password_only_for_HTTP_if_the_cluster_has_TLS_but_no_SA
 	_, err = endpointsOf("PLAINTEXT://a:1")
 	expect.ErrorContains(t, "the endpoints of a plaintext cluster", err, "Omit --user")
 }
+
+// The service's first user may be an application, while its administrator comes through the listener without SASL.
+func TestAccess_logs_in_as_the_user_of_the_service_only_if_it_must(t *testing.T) {
+	status := httpapi.ClusterStatus{Node: 1, Nodes: []httpapi.NodeStatus{
+		{ID: 1, Endpoints: []string{"SASL_PLAINTEXT://a:2", "PLAINTEXT://a:1"}}}}
+	service := configuredTarget(execute(t, nil, "--user=app:xyzzy").ran)
+	service.hasServiceUser = true
+	a := testkit.Must(newAccess(service, connection.HTTPPort{}, ""))
+	expect.Equal(t, "the first endpoint", testkit.Must(a.endpoints(status))[0].address, "a:1")
+
+	status.Nodes[0].Endpoints = status.Nodes[0].Endpoints[:1]
+	expect.Equal(t, "the only endpoint", testkit.Must(a.endpoints(status))[0].address, "a:2")
+}
