@@ -2,12 +2,14 @@ package native_test
 
 import (
 	"fmt"
+	"net/http"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/kbrokertest"
 )
@@ -97,4 +99,33 @@ func TestCommands_after_an_aborted_transaction(t *testing.T) {
 	if warnings := b.Warnings(t); len(warnings) > 0 {
 		t.Errorf("kbroker consume causes %+v", warnings)
 	}
+}
+
+func TestGroupDescribe_does_not_use_up_a_scenario(t *testing.T) {
+	b := kbrokertest.Start(t, kbrokertest.Topic("orders", 2))
+	s := shell{t, b.Addr()}
+	for partition := range int32(2) {
+		b.Produce(t, "orders", kbrokertest.NewRecord{Partition: &partition, Value: []byte("one")})
+	}
+	s.want("", "group move billing orders --create", "lag 2.")
+	b.StartScenario(t, kbrokertest.Scenario{Name: kbrokertest.LatePartition})
+	before := b.Scenarios(t)
+	for range 4 {
+		s.want("", "group describe billing", "orders")
+	}
+	expect.Equal(t, "the scenario", b.Scenarios(t), before)
+}
+
+// If the group had fetched the last record, its offset would be off by one.
+func TestGroupDescribe_causes_no_warning_about_the_commits_of_a_group(t *testing.T) {
+	b := kbrokertest.Start(t, kbrokertest.Topic("orders", 1), kbrokertest.Flag("http", "127.0.0.1:0"))
+	s := shell{t, b.Addr()}
+	b.ProduceText(t, "orders", "one")
+	s.want("", "consume orders --group billing", "one")
+	b.ProduceText(t, "orders", "two")
+	s.want("", "group describe billing", "orders")
+
+	status, _ := testkit.HTTP(t, http.MethodGet, "http://"+b.HTTPAddr()+"/v1/wait?group=billing&lag=0&timeout=1ms", "")
+	expect.Equal(t, "status of the wait", status, http.StatusGatewayTimeout)
+	expect.Equal(t, "warnings", b.Warnings(t), []kbrokertest.Warning{})
 }

@@ -26,7 +26,7 @@ func (l *List) Wants(key int16) bool { return key == int16(kmsg.Fetch) || l.acti
 func (l *List) Interceptor(topics traffic.Topics) wire.Interceptor {
 	return func(r *wire.Request, handle func(*wire.Request)) {
 		active := l.active.Load()
-		if req, ok := r.Body.(*kmsg.FetchRequest); ok {
+		if req, ok := r.Body.(*kmsg.FetchRequest); ok && !traffic.IsProbe(r, req) {
 			l.onFetch(active, r, req, topics)
 		}
 		if active == nil {

@@ -173,7 +173,9 @@ func acceptedPartitions(a *wire.Completion, topics traffic.Topics) map[traffic.P
 
 func (d *Detector) onFetch(r *wire.Request, req *kmsg.FetchRequest, topics traffic.Topics) {
 	const readUncommitted = 0
-	const ownTools = "kbroker-tools" // the client ID of kbroker consume, which isn't the application under test
+	if traffic.IsProbe(r, req) {
+		return
+	}
 	clientID, isolation := r.ClientID, req.IsolationLevel
 	r.OnCompletion(func(a *wire.Completion) {
 		size := int(a.Size())
@@ -188,7 +190,7 @@ func (d *Detector) onFetch(r *wire.Request, req *kmsg.FetchRequest, topics traff
 		}
 		d.fetched.spend(size)
 		d.noteFetched(records)
-		if isolation == readUncommitted && clientID != ownTools {
+		if isolation == readUncommitted && clientID != traffic.ToolsClientID { // not the application under test
 			d.noteUncommitted(clientID, records)
 		}
 	})
