@@ -50,10 +50,12 @@ func TestPosition_resolves_within_the_range(t *testing.T) {
 	}
 }
 
-func TestPosition_with_a_plus_sign_is_not_taken_for_an_offset(t *testing.T) {
-	p, err := ParseRelativePosition("+1", time.Now())
-	if err == nil || !strings.Contains(err.Error(), "an offset such as") {
-		t.Errorf("got %+v and %v, want an error that lists the positions", p, err)
+func TestPosition_with_a_plus_sign_is_rejected(t *testing.T) {
+	for _, s := range []string{"+1", "+0", " +0", "+1h"} {
+		p, err := ParseRelativePosition(s, time.Now())
+		if err == nil || !strings.Contains(err.Error(), "an offset such as") {
+			t.Errorf("%q: got %+v and %v, want an error that lists the positions", s, p, err)
+		}
 	}
 }
 

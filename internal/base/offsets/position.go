@@ -35,8 +35,7 @@ func ParsePosition(s string, loc *time.Location) (Position, error) {
 	case "end", "latest", "newest":
 		return Position{kind: fromEnd}, nil
 	}
-	// +1 would be offset 1, although whoever writes it wants to skip a record.
-	if n, err := strconv.ParseInt(s, 10, 64); err == nil && s[0] != '+' {
+	if n, err := strconv.ParseInt(s, 10, 64); err == nil && !pointsAhead(s) {
 		if n < 0 {
 			return Position{fromEnd, n}, nil
 		}
@@ -56,11 +55,15 @@ func ParseRelativePosition(s string, now time.Time) (Position, error) {
 	if err == nil {
 		return p, nil
 	}
-	if ago, err := text.ParseDuration(s); err == nil {
+	if ago, err := text.ParseDuration(s); err == nil && !pointsAhead(s) {
 		return atTime(now.Add(-ago.Abs())), nil
 	}
 	return Position{}, fmt.Errorf("%w, or a duration before now such as 10m or 7d", err)
 }
+
+// pointsAhead reports whether a position has a plus sign. +1 would be offset 1 and +1h an hour ago, although whoever
+// writes them wants to skip records.
+func pointsAhead(s string) bool { return strings.HasPrefix(strings.TrimSpace(s), "+") }
 
 // atTime clamps t to 1970 or later, because ListOffsets gives negative timestamps special meanings.
 func atTime(t time.Time) Position { return Position{atTimestamp, max(0, t.UnixMilli())} }
