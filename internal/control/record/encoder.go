@@ -281,8 +281,8 @@ func (e *Encoder) lostBytes(r Request) error {
 	if r.File == nil && r.Given.Origin.Type == schema.Protobuf {
 		encode += ", or " + e.FileOption
 	}
-	return fmt.Errorf("is decoded JSON without its original bytes. To encode it, %s. To store it as text, use jq -c '%s'",
-		encode, r.Given.undecodeFilter(r.Part))
+	return fmt.Errorf("is decoded JSON without its original bytes. To encode it, %s. To store it as text, use "+
+		"jq -c '%s' (version 1.7 or later, because 1.6 rounds long numbers)", encode, r.Given.undecodeFilter(r.Part))
 }
 
 // passUnchecked lets bytes pass whose schema isn't available, unless the frontend rejects that.
