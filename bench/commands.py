@@ -319,7 +319,8 @@ def operations(directory: Path, options: argparse.Namespace) -> Iterator[Compari
             shell(f"{KBROKER} group reset-offsets billing orders --to start --create -b {b.kafka}")
             shell(f"kcat -b {b.kafka} -P -t orders -X sticky.partitioning.linger.ms=0 <{lines}")
         yield "group describe", command(large, "group describe billing"), command(small, "group describe billing")
-        yield "a group in the console", get(large, "/ui/api/group?group=billing"), get(small, "/ui/api/group?group=billing")
+        path = "/ui/api/group?group=billing"
+        yield "a group in the console", get(large, path), get(small, path)
 
         with contextlib.ExitStack() as connections:
             for b, count in ((large, 100 * options.percent), (small, 10)):
@@ -331,8 +332,8 @@ def operations(directory: Path, options: argparse.Namespace) -> Iterator[Compari
             for name, path in (("clients in the API", "/v1/clients"), ("clients in the console", "/ui/api/clients")):
                 yield name, get(large, path), get(small, path)
 
-    with running(directory / "c", "--topic=out:3", "--disk-budget=64MiB") as short, running(directory / "d") as roomy:
-        roomy.call("POST", "/v1/topics", [{"name": "out", "partitions": 3}])
+    flags = ("--topic=out:3", "--disk-budget=128MiB", "--disk-budget-soft=50")
+    with running(directory / "c", *flags) as short, running(directory / "d", "--topic=out:3") as roomy:
         work, peer = (b.cost(f"cat {f'{lines} ' * 10} | kcat -b {b.kafka} -P -t out") for b in (short, roomy))
         yield "produce within a budget", work, peer
 
