@@ -85,37 +85,39 @@ func (c *call) findClients(query clients.Query) (found []clients.Client, problem
 	return all.Clients, append(problems, all.Omissions()...)
 }
 
-// clientPage returns a page of the clients that match the search.
+// clientPage returns a page of the clients that match the search. It takes over all.
 func (c *call) clientPage(all []clients.Client, problems []string) list[clientRow] {
-	words, now := c.search(), time.Now()
-	var rows []clientRow
-	for _, client := range all {
+	if words := c.search(); len(words) > 0 {
+		all = slices.DeleteFunc(all, func(client clients.Client) bool { return !words.matches(searchedTexts(&client)...) })
+	}
+
+	shown, now := pageOf(c, all), time.Now()
+	page := list[clientRow]{Rows: []clientRow{}, Total: shown.Total, Skip: shown.Skip, Problems: problems}
+	for _, client := range shown.Rows {
 		row := clientRow{Client: client, IdleMillis: max(0, now.Sub(client.LastSeen).Milliseconds())}
 		if f := client.LastFailure; f != nil {
 			row.Failure, row.FailedMillis = f.String(), max(0, now.Sub(f.Time).Milliseconds())
 		}
-		if len(words) > 0 && !words.matches(row.texts()...) {
-			continue
-		}
 		row.Topics = client.Topics[:min(len(client.Topics), clientRowTopics)]
 		row.MoreTopics = len(client.Topics) - len(row.Topics)
-		rows = append(rows, row)
+		page.Rows = append(page.Rows, row)
 	}
-	page := pageOf(c, rows)
-	page.Problems = problems
 	return page
 }
 
-// texts returns what a search looks at.
-func (r *clientRow) texts() []string {
-	texts := []string{r.Principal, r.ClientID, r.Host, r.Failure}
-	for _, s := range r.Software {
+// searchedTexts returns what a search looks at.
+func searchedTexts(c *clients.Client) []string {
+	texts := []string{c.Principal, c.ClientID, c.Host}
+	if c.LastFailure != nil {
+		texts = append(texts, c.LastFailure.String())
+	}
+	for _, s := range c.Software {
 		texts = append(texts, s.String())
 	}
-	for _, t := range r.Topics {
+	for _, t := range c.Topics {
 		texts = append(texts, t.Name)
 	}
-	if r.ThrottleMillis > 0 {
+	if c.ThrottleMillis > 0 {
 		texts = append(texts, "throttled")
 	}
 	return texts

@@ -103,8 +103,12 @@ func (l *List) sort() {
 
 // merge returns the sorted list of a cluster. It takes over the brokers' lists.
 func merge(lists []List) List {
-	merged := List{Clients: []Client{}}
-	index := map[[3]string]int{}
+	longest := 0
+	for _, l := range lists {
+		longest = max(longest, len(l.Clients))
+	}
+	merged := List{Clients: make([]Client, 0, longest)}
+	index := make(map[[3]string]int, longest)
 	for _, l := range lists {
 		merged.OmittedRows += l.OmittedRows
 		merged.OmittedBytes = merged.OmittedBytes || l.OmittedBytes

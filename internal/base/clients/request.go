@@ -1,6 +1,7 @@
 package clients
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -16,7 +17,7 @@ import (
 
 const (
 	// maxResponseBytes limits the list in a response. It holds about 12,000 typical rows.
-	maxResponseBytes = 4 << 20
+	maxResponseBytes, typicalRowBytes = 4 << 20, 350
 	// maxResponseTopics limits a client's topics in a response. The remaining ones become Client.OtherTopics.
 	maxResponseTopics = 500
 	// envelopeBytes is room for the fields of a List other than its clients.
@@ -56,22 +57,28 @@ func QueryOf(req *kmsg.DescribeClusterRequest) (q Query, err error) {
 // AddTo adds as much of the list to a response as fits. It takes over the list.
 func (l *List) AddTo(resp *kmsg.DescribeClusterResponse) {
 	l.sort()
-	encoded := []byte(`{"clients":[`)
-	for i, c := range l.Clients {
+	encoded := make([]byte, 0, min(envelopeBytes+len(l.Clients)*typicalRowBytes, maxResponseBytes))
+	encoded = append(encoded, `{"clients":[`...)
+	var one bytes.Buffer
+	encoder := json.NewEncoder(&one)
+	for i := range l.Clients {
+		c := &l.Clients[i]
 		for _, t := range c.Topics[min(len(c.Topics), maxResponseTopics):] {
 			c.OtherTopics.add(t.Bytes)
 		}
 		c.Topics = c.Topics[:min(len(c.Topics), maxResponseTopics)]
 
-		one, _ := json.Marshal(c) // its times come from the clock, so nothing can fail
-		if len(encoded)+len(one) > maxResponseBytes-envelopeBytes {
+		one.Reset()
+		_ = encoder.Encode(c) // its times come from the clock, so nothing can fail
+		one.Truncate(one.Len() - len("\n"))
+		if len(encoded)+one.Len() > maxResponseBytes-envelopeBytes {
 			l.OmittedRows += len(l.Clients) - i
 			break
 		}
 		if i > 0 {
 			encoded = append(encoded, ',')
 		}
-		encoded = append(encoded, one...)
+		encoded = append(encoded, one.Bytes()...)
 	}
 	encoded = fmt.Appendf(encoded, `],"omittedRows":%d,"omittedBytes":%t}`, l.OmittedRows, l.OmittedBytes)
 	resp.UnknownTags.Set(owntags.Clients, encoded)
@@ -89,6 +96,7 @@ func listOf(resp *kmsg.DescribeClusterResponse) (l List, err error) {
 	if !reported {
 		return List{}, ErrNotReported
 	}
+	l.Clients = make([]Client, 0, bytes.Count(encoded, []byte(`{"principal":`))) // growing it would take longer
 	if err := json.Unmarshal(encoded, &l); err != nil {
 		return List{}, fmt.Errorf("its list of clients is invalid: %w", err)
 	}
