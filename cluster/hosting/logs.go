@@ -52,7 +52,7 @@ func (r *Replicas) keepTruncated(l *storage.Log, from int64) {
 
 // keepOutdated implements replica.Host.KeepOutdated. Nothing is known to be lost, so the copy is only a precaution.
 func (r *Replicas) keepOutdated(l *storage.Log) {
-	dir, err := r.cfg.Manager.KeepTruncated(l, l.LogStartOffset())
+	dir, err := r.cfg.Manager.KeepOutdated(l)
 	if err != nil {
 		r.log.Warn("cannot keep a copy of an outdated log", "partition", l.Partition().String(), "error", err)
 		return

@@ -6,6 +6,7 @@ import (
 	"io"
 	"io/fs"
 	"strings"
+	"sync/atomic"
 
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -45,6 +46,8 @@ type dataDir struct {
 	journal        *startJournal
 	// shared is the state that the logs in the directory share.
 	shared *storage.DataDir
+	// copiedBytes is about the size of the directories that KeepTruncated has written. ExpireTruncated measures it.
+	copiedBytes atomic.Int64
 }
 
 // DirState is the current state of a data directory.

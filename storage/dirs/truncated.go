@@ -6,7 +6,9 @@ import (
 	"io"
 	"os"
 	"path"
+	"slices"
 	"strings"
+	"time"
 
 	"github.com/kbroker/kbroker/storage"
 	"github.com/kbroker/kbroker/storage/vfs"
@@ -21,6 +23,24 @@ const (
 	// truncatedReadBytes is the size of one read from the log.
 	truncatedReadBytes = 1 << 20
 )
+
+// errNoRoomForCopy is the reason why KeepOutdated keeps no copy.
+var errNoRoomForCopy = errors.New("it would take the disk space that the records need when they are fetched again")
+
+// KeepOutdated is KeepTruncated for a whole log that is about to be discarded, and fetched again. Other logs may be in
+// the same state, so it leaves space for as many bytes as all copies have, and half as many again.
+func (m *Manager) KeepOutdated(l *storage.Log) (dir string, err error) {
+	d := m.dirOf(l)
+	needed := d.copiedBytes.Load() + l.Size()
+	if _, free := m.cfg.FS.Usage(d.path); free > 0 && free < needed+needed/2 {
+		return "", errNoRoomForCopy
+	}
+	return m.KeepTruncated(l, l.LogStartOffset())
+}
+
+func (m *Manager) dirOf(l *storage.Log) *dataDir {
+	return m.dirs[slices.IndexFunc(m.dirs, func(d *dataDir) bool { return d.path == l.DataDirPath() })]
+}
 
 // KeepTruncated copies a log's batches from the given offset on, before they are truncated. The copy is a directory of
 // .log files beside the partition's directory, whose path it returns. Damaged ranges are skipped. After an error there
@@ -42,6 +62,8 @@ func (m *Manager) KeepTruncated(l *storage.Log, from int64) (dir string, err err
 	if err != nil {
 		return "", errors.Join(err, m.cfg.FS.RemoveAll(dir))
 	}
+	bytes, _, _ := m.measureCopy(dir) // after an error, the next ExpireTruncated counts it
+	m.dirOf(l).copiedBytes.Add(bytes)
 	return dir, nil
 }
 
@@ -108,27 +130,42 @@ func (m *Manager) ExpireTruncated(now int64) error {
 		}
 		entries, err := m.cfg.FS.ReadDir(d.path)
 		errs = append(errs, err)
+		total := int64(0)
 		for _, e := range entries {
 			if e.IsDir() && strings.HasSuffix(e.Name(), truncatedSuffix) {
-				errs = append(errs, m.expireTruncated(d, e.Name(), now))
+				keptBytes, err := m.expireTruncated(d, e.Name(), now)
+				total += keptBytes
+				errs = append(errs, err)
 			}
 		}
+		d.copiedBytes.Store(total)
 	}
 	return errors.Join(errs...)
 }
 
-func (m *Manager) expireTruncated(d *dataDir, name string, now int64) error {
+func (m *Manager) expireTruncated(d *dataDir, name string, now int64) (keptBytes int64, err error) {
 	dir := path.Join(d.path, name)
-	files, err := m.cfg.FS.ReadDir(dir)
-	if err != nil || len(files) == 0 { // an empty directory is being written
-		return err
-	}
-	for _, f := range files {
-		info, err := f.Info()
-		if err != nil || now-info.ModTime().UnixMilli() < KeepTruncatedMillis {
-			return err
-		}
+	bytes, modified, err := m.measureCopy(dir)
+	isBeingWritten := modified.IsZero()
+	if err != nil || isBeingWritten || now-modified.UnixMilli() < KeepTruncatedMillis {
+		return bytes, err
 	}
 	m.cfg.Logger.Info("removing the expired copy of records that an unclean election truncated", "dir", dir)
-	return m.removeWhenFree(d, name)
+	return 0, m.removeWhenFree(d, name)
+}
+
+// measureCopy returns the size of a directory's files, and their latest modification time, which is zero without files.
+func (m *Manager) measureCopy(dir string) (bytes int64, modified time.Time, err error) {
+	files, err := m.cfg.FS.ReadDir(dir)
+	for _, f := range files {
+		info, err := f.Info()
+		if err != nil {
+			return bytes, modified, err
+		}
+		bytes += info.Size()
+		if info.ModTime().After(modified) {
+			modified = info.ModTime()
+		}
+	}
+	return bytes, modified, err
 }

@@ -44,3 +44,35 @@ func TestTruncatedRecordsAreKeptForSevenDays(t *testing.T) {
 	expect.Equal(t, "the copy exists after seven days", exists(t, fsys, dir), false)
 	expect.Equal(t, "log end offset", l.LogEndOffset(), 2)
 }
+
+func TestKeepOutdated_leaves_space_to_fetch_all_logs_again(t *testing.T) {
+	const now, partitions = 1_800_000_000_000, 4
+	fsys := vfs.NewMem(vfs.MemOptions{Budget: 800_000, Now: func() time.Time { return time.UnixMilli(now) }})
+	m := testkit.Must(OpenManager(t.Context(), ManagerConfig{FS: fsys, Dirs: []string{"/d"}, ClusterID: "c", NodeID: 1}))
+	defer func() { testkit.Check(t, m.Close()) }()
+	fetch := func(l *storage.Log) {
+		testkit.Must(l.AppendAsFollower(now, batch.NewBuilder().Append(now, nil, make([]byte, 110_000)).Build()))
+	}
+	var logs []*storage.Log
+	for partition := range int32(partitions) {
+		tp := storage.TopicPartition{Topic: "mirror", Partition: partition}
+		logs = append(logs, testkit.Must(m.Open(tp, storage.TopicID{1}, storage.DefaultLogConfig())))
+		fetch(logs[partition])
+	}
+
+	copies := 0
+	for _, l := range logs {
+		if _, err := m.KeepOutdated(l); err == nil {
+			copies++
+		}
+		testkit.Check(t, l.Reset(0))
+		testkit.Check(t, m.RemoveDeletedNow())
+	}
+	expect.Equal(t, "copies", copies, 2)
+	for _, l := range logs {
+		fetch(l)
+	}
+
+	testkit.Check(t, m.ExpireTruncated(now+KeepTruncatedMillis))
+	testkit.Must(m.KeepOutdated(logs[0]))
+}
