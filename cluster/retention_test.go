@@ -7,8 +7,10 @@ import (
 
 	"github.com/kbroker/kbroker/cluster/metadata"
 	"github.com/kbroker/kbroker/cluster/replica"
+	"github.com/kbroker/kbroker/internal/testutil/expect"
 	"github.com/kbroker/kbroker/internal/testutil/testkit"
 	"github.com/kbroker/kbroker/storage"
+	"github.com/kbroker/kbroker/storage/dirs"
 )
 
 // withExpiringRecord returns a node whose partition a-0 has one committed record, which expires after a minute. Brokers
@@ -70,4 +72,23 @@ func fetchAsFollower(t *testing.T, leader *replica.Partition, log storage.Offset
 		return
 	}
 	result.Records.Release()
+}
+
+// A mirror leaves such copies on a standalone broker too.
+func TestRetention_removes_the_expired_copies_of_truncated_records(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fs := newMem()
+		n := runNode(t, fs)
+		n.create("a", 1)
+		p := n.partition("a", 0)
+		mustAppend(t, p, "value")
+		testkit.Must(n.cfg.Manager.KeepOutdated(p.OpenedLog()))
+		n.stop()
+		expect.Equal(t, "copies", len(strayDirs(fs)), 1)
+
+		time.Sleep(dirs.KeepTruncatedMillis * time.Millisecond)
+		runNode(t, fs)
+		time.Sleep(2 * initialTaskDelay)
+		expect.Equal(t, "copies after seven days", len(strayDirs(fs)), 0)
+	})
 }

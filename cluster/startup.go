@@ -147,13 +147,13 @@ func (n *Node) startTasks(ctx context.Context, fatal chan<- error) {
 	n.background.Go(func() { n.cleaner.run(ctx, cleaning.Release) })
 	n.background.Go(func() { n.monitorDiskUsage(ctx) })
 	n.background.Go(func() { n.scrubber.Run(ctx) })
+	n.background.Go(func() { n.expireTruncated(ctx) })
 
 	if n.lifecycle != nil {
 		n.contacts.Send = func(broker int32, done func(bool)) { n.probeFollower(ctx, broker, done) }
 		n.background.Go(func() { n.watchDisks(ctx) })
 		n.background.Go(func() { n.reportLogs(ctx) })
 		n.background.Go(func() { n.retryOpens(ctx) })
-		n.background.Go(func() { n.expireTruncated(ctx) })
 	}
 
 	n.background.Go(func() { n.isr.Tick(ctx) })
