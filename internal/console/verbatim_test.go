@@ -11,7 +11,8 @@ import (
 )
 
 func checkVerbatim(t *testing.T, raw []byte) {
-	got, want := appendField(nil, "value", content{raw: raw}), appendConverted([]byte(`,"value":`), "value", content{raw: raw})
+	got := appendField(nil, "value", content{raw: raw})
+	want := appendConverted([]byte(`,"value":`), "value", content{raw: raw})
 	if !bytes.Equal(got, want) {
 		t.Fatalf("%q is downloaded as %q, want %q", raw, got, want)
 	}

@@ -24,8 +24,9 @@ func TestAppendLower_is_like_ToLower(t *testing.T) {
 }
 
 func TestContainsLower_is_like_Contains_after_ToLower(t *testing.T) {
-	pieces := []string{"a", "A", "i", "I", "k", "K", "s", "İ", "ı", "\u212a", "ſ", "É", "é", "注", "\xc4", "\xe2\x84", "\xc1",
-		"\ufffd", "@", "`", "[", "{", " ", "\x00", "1", "\x11", "--------", strings.Repeat("a", maxScannedPart-1)}
+	pieces := []string{"a", "A", "i", "I", "k", "K", "s", "İ", "ı", "\u212a", "ſ", "É", "é", "注",
+		"\xc4", "\xe2\x84", "\xc1", "\ufffd", "@", "`", "[", "{", " ", "\x00", "1", "\x11", "--------",
+		strings.Repeat("a", maxScannedPart-1)}
 	rng := rand.New(rand.NewPCG(1, 2))
 	for range 200_000 {
 		var s []byte
