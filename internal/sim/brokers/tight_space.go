@@ -9,7 +9,7 @@ import (
 )
 
 // This file has swarm.tightSpace, which stands in for a node that has little room. It rolls segments early, which
-// leaves few producer snapshots, and followers outside the ISR often have no space to catch up with a compacted log.
+// leaves few producer snapshots, and followers often have no space to catch up with a compacted log.
 
 // rollEarly sometimes rolls a replica's active segment.
 func (l *life) rollEarly(r *hostedReplica) {
@@ -36,11 +36,19 @@ func (l *life) newDiskSpace() replica.DiskSpace {
 
 func (d tightDisk) Admit(log *storage.Log, by replica.Writer, _ int) error {
 	w := d.l.w
-	isFull := w.Now < d.fullUntil && !w.Healing
-	if isFull && by == replica.ByFollower && log.Config().Compact && !d.l.isInISR(log.Partition()) {
+	if by != replica.ByFollower || !log.Config().Compact || w.Healing {
+		return nil
+	}
+	// A brief shortage also meets followers that have uncommitted records, which are mostly in the ISR.
+	if d.keepsOutOfISR(log) || w.Chance(0.05) {
 		return storage.ErrNoSpace
 	}
 	return nil
+}
+
+// keepsOutOfISR reports whether a restarted follower still has no space to catch up with a compacted log.
+func (d tightDisk) keepsOutOfISR(log *storage.Log) bool {
+	return d.l.w.Now < d.fullUntil && !d.l.w.Healing && !d.l.isInISR(log.Partition())
 }
 
 func (tightDisk) RecordNoSpace(*storage.Log, error) {}
@@ -52,7 +60,7 @@ func (l *life) isInISR(tp storage.TopicPartition) bool {
 
 // countFullFollower counts the compaction of a restarted follower that has no space to catch up.
 func (l *life) countFullFollower(r *hostedReplica) {
-	if space := l.diskSpace; space != nil && space.Admit(r.log(), replica.ByFollower, 0) != nil {
+	if disk, isTight := l.diskSpace.(tightDisk); isTight && disk.keepsOutOfISR(r.log()) {
 		l.w.stats.FullFollowerCleanings++
 	}
 }
