@@ -129,9 +129,10 @@ func (w *world) beganInDeleted(r *hostedReplica, p producerState) bool {
 }
 
 // mayHaveForgotten reports whether a producer's last batch below an offset, or a marker behind that batch, has expired
-// or was deleted.
+// or lies below firstRemembered.
 func (w *world) mayHaveForgotten(key storage.TopicPartition, end, id int64) bool {
-	for offset := end - 1; offset >= w.firstKept(key); offset-- {
+	first := w.firstRemembered(key)
+	for offset := end - 1; offset >= first; offset-- {
 		switch last := w.committed[key][offset]; {
 		case last.producer != id:
 		case !last.marker:
@@ -142,5 +143,14 @@ func (w *world) mayHaveForgotten(key storage.TopicPartition, end, id int64) bool
 			return true
 		}
 	}
-	return w.firstKept(key) > 0
+	return first > 0
+}
+
+// firstRemembered returns the offset from which on every replica must know the producers of the committed batches. A
+// producer snapshot outlasts the deleted ones, unless the replica has started over, or a fault may have taken it.
+func (w *world) firstRemembered(key storage.TopicPartition) int64 {
+	if w.cfg.isLossless() {
+		return w.History.Forgotten[key.String()]
+	}
+	return w.firstKept(key)
 }

@@ -7,9 +7,11 @@ package brokers
 // allowsLosses reports whether the swarm may draw faults that destroy acknowledged records.
 func (c Config) allowsLosses() bool { return c.Seed%2 == 1 }
 
+func (c Config) isLossless() bool { return c.Swarm && !c.allowsLosses() }
+
 // checkLossless checks that a lossless run has nothing that could excuse a loss.
 func (w *world) checkLossless() {
-	if !w.cfg.Swarm || w.cfg.allowsLosses() || len(w.Violations) > 0 {
+	if !w.cfg.isLossless() || len(w.Violations) > 0 {
 		return
 	}
 	if ground := w.groundForLoss(); ground != "" {

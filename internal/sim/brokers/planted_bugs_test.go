@@ -139,6 +139,13 @@ func plantedBugs() []plantedBug {
 			shows: []string{"Compaction", "In sync", "One value"},
 		},
 		{
+			name: "a deletion doesn't derive the producer snapshot that an early roll has dropped",
+			file: "storage/start_snapshot.go", anchor: "hasProducers && !l.readSnapshotInto(state, base, now)",
+			planted: "ANCHOR && !PLANTED",
+			needs:   func(c Config) bool { return c.swarm.tightSpace && c.trims() && c.isLossless() },
+			shows:   []string{"Producer state", "Duplicate", "Producer fence"},
+		},
+		{
 			name: "a log accepts any sequence number",
 			file: "storage/producer_checks.go", anchor: "if isNextSequence(last.lastSequence, h.BaseSequence)",
 			planted: "ANCHOR || PLANTED", shows: []string{"Producer fence"},
