@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"flag"
 	"fmt"
+	"maps"
 	"net/http/httptest"
 	"runtime/debug"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"sync"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -20,7 +22,31 @@ import (
 
 var seeds = flag.Int("seeds", 0, "the number of suites for each number of brokers")
 
-// The suites run in virtual time, so the clients keep their default heartbeats and backoffs.
+// tuning is a way to configure the services and the brokers.
+type tuning struct {
+	name     string
+	opts     []kgo.Opt
+	settings map[string]string
+	// waits is Plan.ClientWaits.
+	waits time.Duration
+}
+
+var tunings = []tuning{
+	// A heartbeat, the backoff before a join, a search for a leader and a pending fetch can each take five seconds.
+	{name: "default", waits: 4 * 5 * time.Second},
+	{
+		name: "fast",
+		opts: []kgo.Opt{kgo.MetadataMinAge(50 * time.Millisecond), kgo.HeartbeatInterval(100 * time.Millisecond),
+			kgo.RetryBackoffFn(func(int) time.Duration { return 100 * time.Millisecond }),
+			kgo.FetchMaxWait(500 * time.Millisecond)},
+		settings: map[string]string{
+			"group.consumer.heartbeat.interval.ms": "100", "group.consumer.min.heartbeat.interval.ms": "100",
+			"group.share.heartbeat.interval.ms": "100", "group.share.min.heartbeat.interval.ms": "100",
+		},
+	},
+}
+
+// Each suite runs in virtual time: with the default heartbeats and backoffs, and with the manual's for fast tests.
 func TestSuites_of_franz_go_pass_whatever_ran_before(t *testing.T) {
 	// franz-go holds a mutex during the backoffs of EndTxn. If a rebalance then waits for it, virtual time stops for
 	// good, unless this tag has replaced franz-go's mutexes with channels.
@@ -31,12 +57,14 @@ func TestSuites_of_franz_go_pass_whatever_ran_before(t *testing.T) {
 	// A suite with three brokers takes four times as long.
 	for brokers, count := range map[int]int{1: max(2, testkit.Sample(12)), 3: testkit.Sample(4)} {
 		for seed := range uint64(cmp.Or(*seeds, count)) {
-			t.Run(fmt.Sprintf("%d_brokers/seed_%d", brokers, seed), func(t *testing.T) {
-				t.Parallel()
-				synctest.Test(t, func(t *testing.T) {
-					runWithFranzGo(t, Generate(seed, brokers, Classic, Consumer, Share, Reader, Copier))
+			for _, tuned := range tunings {
+				t.Run(fmt.Sprintf("%d_brokers/seed_%d/%s", brokers, seed, tuned.name), func(t *testing.T) {
+					t.Parallel()
+					synctest.Test(t, func(t *testing.T) {
+						runWithFranzGo(t, Generate(seed, brokers, Classic, Consumer, Share, Reader, Copier), tuned)
+					})
 				})
-			})
+			}
 		}
 	}
 }
@@ -49,9 +77,11 @@ var settings = map[string]string{
 	"group.share.record.lock.duration.ms": "600000", "group.share.max.record.lock.duration.ms": "600000",
 }
 
-func runWithFranzGo(t *testing.T, p Plan) {
-	c, err := localcluster.Start(t.Context(), localcluster.Spec{Brokers: p.Brokers, InProcess: true,
-		Settings: settings})
+func runWithFranzGo(t *testing.T, p Plan, tuned tuning) {
+	p.InVirtualTime, p.ClientWaits = true, tuned.waits
+	all := maps.Clone(settings)
+	maps.Copy(all, tuned.settings)
+	c, err := localcluster.Start(t.Context(), localcluster.Spec{Brokers: p.Brokers, InProcess: true, Settings: all})
 	testkit.Check(t, err)
 	t.Cleanup(func() { testkit.Check(t, c.Close()) })
 	handler := c.Control().Handler()
@@ -66,6 +96,7 @@ func runWithFranzGo(t *testing.T, p Plan) {
 		s := &services{t: t, values: map[Kind][]string{}}
 		for _, k := range p.Services {
 			opts := []kgo.Opt{kgo.SeedBrokers(c.Addrs()...), kgo.Dialer(c.Dial), kgo.ConsumeTopics(k.Topics()...)}
+			opts = append(opts, tuned.opts...)
 			if p.OwnClientIDs {
 				opts = append(opts, kgo.ClientID(string(k)))
 			}

@@ -56,6 +56,10 @@ type Plan struct {
 	Services []Kind
 	// OwnClientIDs gives each service its kind as its client ID. Otherwise all have their client's default.
 	OwnClientIDs bool
+	// InVirtualTime makes a slow test fail. ClientWaits is the sum of the delays in the manual's "Client settings for
+	// fast tests" that the services still have.
+	InVirtualTime bool
+	ClientWaits   time.Duration
 
 	tests []test
 }

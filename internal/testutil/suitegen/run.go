@@ -17,8 +17,10 @@ const (
 	pollInterval = 20 * time.Millisecond
 	// settleTime is how long services get for their first fetch, and for a late duplicate after the last test.
 	settleTime = 2 * time.Second
-	// slowTest is the duration above which a test is logged.
+	// slowTest is the duration above which a test is logged. In virtual time it fails, unless a listed wait explains it.
 	slowTest = 6 * time.Second
+	// positionsWait is how long the manual lets a reset wait for the positions of the groups that it names.
+	positionsWait = 2 * time.Second
 )
 
 // API makes a call of a cluster's control API. The path is relative to /v1.
@@ -59,9 +61,7 @@ func (p Plan) Run(t testing.TB, api API, start func() Handled) {
 		started := time.Now()
 		r.prepare(test)
 		r.check(test.records)
-		if took := time.Since(started); n > 0 && took > slowTest {
-			t.Logf("test %d took %v after the ending %v", n, took.Round(time.Millisecond), p.tests[n-1].ending)
-		}
+		r.checkDuration(n, time.Since(started).Round(time.Millisecond))
 		for _, c := range test.ending {
 			r.call("POST", c.path, c.body)
 		}
@@ -73,6 +73,27 @@ func (p Plan) Run(t testing.TB, api API, start func() Handled) {
 	r.reset(nil)
 	time.Sleep(settleTime)
 	r.check(nil)
+}
+
+func (r *runner) checkDuration(n int, took time.Duration) {
+	if allowed := slowTest + r.listedWaits(r.tests[n]); r.InVirtualTime && took > allowed {
+		r.fail("test %d took %v, want at most %v", n, took, allowed)
+	}
+	if n > 0 && took > slowTest {
+		r.t.Logf("test %d took %v after the ending %v", n, took, r.tests[n-1].ending)
+	}
+}
+
+// listedWaits returns the sum of the waits that docs/testing/testing.md lists for the resets of a test.
+func (p Plan) listedWaits(t test) time.Duration {
+	perReset := p.ClientWaits
+	if len(t.awaited) > 0 {
+		perReset += positionsWait
+	}
+	if t.newBaseline {
+		return 2 * perReset
+	}
+	return perReset
 }
 
 // topics declares the topics of all services.
