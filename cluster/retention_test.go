@@ -82,7 +82,7 @@ func TestRetention_removes_the_expired_copies_of_truncated_records(t *testing.T)
 		n.create("a", 1)
 		p := n.partition("a", 0)
 		mustAppend(t, p, "value")
-		testkit.Must(n.cfg.Manager.KeepOutdated(p.OpenedLog()))
+		testkit.Must(n.cfg.Manager.KeepMirrored(p.OpenedLog()))
 		n.stop()
 		expect.Equal(t, "copies", len(strayDirs(fs)), 1)
 

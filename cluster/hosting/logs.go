@@ -52,7 +52,17 @@ func (r *Replicas) keepTruncated(l *storage.Log, from int64) {
 
 // keepOutdated implements replica.Host.KeepOutdated. Nothing is known to be lost, so the copy is only a precaution.
 func (r *Replicas) keepOutdated(l *storage.Log) {
-	dir, err := r.cfg.Manager.KeepOutdated(l)
+	dir, err := r.cfg.Manager.KeepTruncated(l, l.LogStartOffset())
+	r.logPrecaution(l, dir, err)
+}
+
+// keepMirrored implements replica.Host.KeepMirrored.
+func (r *Replicas) keepMirrored(l *storage.Log) {
+	dir, err := r.cfg.Manager.KeepMirrored(l)
+	r.logPrecaution(l, dir, err)
+}
+
+func (r *Replicas) logPrecaution(l *storage.Log, dir string, err error) {
 	if err != nil {
 		r.log.Warn("cannot keep a copy of an outdated log", "partition", l.Partition().String(), "error", err)
 		return

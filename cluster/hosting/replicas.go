@@ -96,6 +96,7 @@ func New(cfg Config) *Replicas {
 	host.OnOpenFailure = r.openFailed
 	host.KeepTruncated = r.keepTruncated
 	host.KeepOutdated = r.keepOutdated
+	host.KeepMirrored = r.keepMirrored
 	host.CheckpointedHighWatermark = cfg.Manager.CheckpointedHighWatermark
 	if cfg.InCluster {
 		host.CheckpointedRecoveryPoint = cfg.Manager.CheckpointedRecoveryPoint

@@ -93,9 +93,9 @@ type Host struct {
 	// KeepTruncated, if set, is called before a follower truncates committed records from the given offset on. No lock is
 	// held.
 	KeepTruncated func(l *storage.Log, from int64)
-	// KeepOutdated, if set, is called before a follower discards what may be the only other copy of its leader's records,
-	// and before an unverified mirror is emptied. No lock is held.
-	KeepOutdated func(l *storage.Log)
+	// KeepOutdated, if set, is called before a follower discards what may be the only other copy of its leader's records.
+	// KeepMirrored, if set, is called before an unverified mirror is emptied. No lock is held.
+	KeepOutdated, KeepMirrored func(l *storage.Log)
 
 	absences  absences
 	recovery  *recovery // nil unless the previous process crashed

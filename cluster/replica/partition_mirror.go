@@ -228,8 +228,8 @@ func (p *Partition) RollBackMirror(from MirrorPosition, offset int64, beforeKeyL
 // KeepMirrorCopy keeps a copy of the records that RestartMirror is about to discard, if there is space for it.
 func (p *Partition) KeepMirrorCopy() {
 	l := p.opened.Load()
-	if l != nil && l.LogStartOffset() < l.LogEndOffset() && p.host.KeepOutdated != nil {
-		p.host.KeepOutdated(l)
+	if l != nil && l.LogStartOffset() < l.LogEndOffset() && p.host.KeepMirrored != nil {
+		p.host.KeepMirrored(l)
 	}
 }
 

@@ -198,6 +198,7 @@ func (w *simMirror) restart(id int32) {
 		Background: func(job func()) { job() }, CheckpointedHighWatermark: m.CheckpointedHighWatermark,
 		KeepOutdated: func(l *storage.Log) { w.kept = append(w.kept, l.LogEndOffset()) },
 		Open:         func(p *replica.Partition) (*storage.Log, error) { return m.Open(p.Name(), p.TopicID(), w.config) }}
+	host.KeepMirrored = host.KeepOutdated
 	w.managers[id] = m
 	w.replicas[id] = replica.NewPartition(host, partition{Topic: "t"}, metadatatest.ID(1), new(w.info), 1,
 		&replica.TopicStats{})

@@ -24,12 +24,12 @@ const (
 	truncatedReadBytes = 1 << 20
 )
 
-// errNoRoomForCopy is the reason why KeepOutdated keeps no copy.
+// errNoRoomForCopy is the reason why KeepMirrored keeps no copy.
 var errNoRoomForCopy = errors.New("it would take the disk space that the records need when they are fetched again")
 
-// KeepOutdated is KeepTruncated for a whole log that is about to be discarded, and fetched again. Other logs may be in
-// the same state, so it leaves space for as many bytes as all copies have, and half as many again.
-func (m *Manager) KeepOutdated(l *storage.Log) (dir string, err error) {
+// KeepMirrored is KeepTruncated for a mirror's whole log, which is about to be emptied and fetched again. So may all of
+// the link's logs, so it leaves space for as many bytes as all copies have, and half as many again.
+func (m *Manager) KeepMirrored(l *storage.Log) (dir string, err error) {
 	d := m.dirOf(l)
 	needed := d.copiedBytes.Load() + l.Size()
 	if _, free := m.cfg.FS.Usage(d.path); free > 0 && free < needed+needed/2 {
@@ -150,7 +150,7 @@ func (m *Manager) expireTruncated(d *dataDir, name string, now int64) (keptBytes
 	if err != nil || isBeingWritten || now-modified.UnixMilli() < KeepTruncatedMillis {
 		return bytes, err
 	}
-	m.cfg.Logger.Info("removing the expired copy of records that an unclean election truncated", "dir", dir)
+	m.cfg.Logger.Info("removing the expired copy of truncated records", "dir", dir)
 	return 0, m.removeWhenFree(d, name)
 }
 

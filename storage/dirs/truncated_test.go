@@ -45,7 +45,7 @@ func TestTruncatedRecordsAreKeptForSevenDays(t *testing.T) {
 	expect.Equal(t, "log end offset", l.LogEndOffset(), 2)
 }
 
-func TestKeepOutdated_leaves_space_to_fetch_all_logs_again(t *testing.T) {
+func TestKeepMirrored_leaves_space_to_fetch_all_logs_again(t *testing.T) {
 	const now, partitions = 1_800_000_000_000, 4
 	fsys := vfs.NewMem(vfs.MemOptions{Budget: 800_000, Now: func() time.Time { return time.UnixMilli(now) }})
 	m := testkit.Must(OpenManager(t.Context(), ManagerConfig{FS: fsys, Dirs: []string{"/d"}, ClusterID: "c", NodeID: 1}))
@@ -62,7 +62,7 @@ func TestKeepOutdated_leaves_space_to_fetch_all_logs_again(t *testing.T) {
 
 	copies := 0
 	for _, l := range logs {
-		if _, err := m.KeepOutdated(l); err == nil {
+		if _, err := m.KeepMirrored(l); err == nil {
 			copies++
 		}
 		testkit.Check(t, l.Reset(0))
@@ -74,5 +74,5 @@ func TestKeepOutdated_leaves_space_to_fetch_all_logs_again(t *testing.T) {
 	}
 
 	testkit.Check(t, m.ExpireTruncated(now+KeepTruncatedMillis))
-	testkit.Must(m.KeepOutdated(logs[0]))
+	testkit.Must(m.KeepMirrored(logs[0]))
 }
