@@ -15,7 +15,7 @@ import (
 func (b *adminBroker) listClients(version int16, topic string) []clients.Client {
 	b.t.Helper()
 	resp := ask[*kmsg.DescribeClusterResponse](b, version, clients.Query{Topic: topic}.Request())
-	all, missing := clients.Combine([]clients.Answer{{Broker: 1, Response: resp}})
+	all, missing := clients.Combine([]clients.Outcome{{Broker: 1, Response: resp}})
 	if missing != nil {
 		b.t.Fatal(missing)
 	}

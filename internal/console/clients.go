@@ -58,10 +58,10 @@ func (c *call) findClients(query clients.Query) (found []clients.Client, problem
 	defer cancel()
 	img := c.Image()
 	brokers := img.Brokers()
-	answers := make([]clients.Answer, len(brokers))
+	outcomes := make([]clients.Outcome, len(brokers))
 	var asking sync.WaitGroup
 	for i, b := range brokers {
-		a := &answers[i]
+		a := &outcomes[i]
 		a.Broker = b.ID
 		if b.Fenced {
 			a.Err = clients.ErrFenced
@@ -77,7 +77,7 @@ func (c *call) findClients(query clients.Query) (found []clients.Client, problem
 	}
 	asking.Wait()
 
-	all, missing := clients.Combine(answers)
+	all, missing := clients.Combine(outcomes)
 	all.Restrict(clients.Caller{MayDescribe: c.canDescribe, Topics: img.TopicNames})
 	for _, m := range missing {
 		problems = append(problems, m.String())

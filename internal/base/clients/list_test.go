@@ -26,10 +26,10 @@ func denied(id string, kind kmsg.ACLResourceType, name string) Client {
 	return c
 }
 
-func answerOf(broker int32, all ...Client) Answer {
+func outcomeOf(broker int32, all ...Client) Outcome {
 	resp := kmsg.NewPtrDescribeClusterResponse()
 	(&List{Clients: all}).AddTo(resp)
-	return Answer{Broker: broker, Response: resp}
+	return Outcome{Broker: broker, Response: resp}
 }
 
 func summaries(l List) (all []string) {
@@ -58,8 +58,8 @@ func TestCombine_sums_up_the_brokers_and_names_the_missing_ones(t *testing.T) {
 	other := producer("till", Topic{"notes", Bytes{7, 1}}, Topic{"orders", Bytes{3, 0}})
 	other.Software = []Software{{"kgo", "3"}}
 
-	all, missing := Combine([]Answer{
-		answerOf(1, earlier, producer("box", Topic{"orders", Bytes{10, 0}})), answerOf(2, upgraded), answerOf(3, other),
+	all, missing := Combine([]Outcome{
+		outcomeOf(1, earlier, producer("box", Topic{"orders", Bytes{10, 0}})), outcomeOf(2, upgraded), outcomeOf(3, other),
 		{Broker: 6, Err: ErrFenced}, {Broker: 4, Response: kmsg.NewPtrDescribeClusterResponse()},
 		{Broker: 5, Response: &kmsg.DescribeClusterResponse{ErrorCode: kerr.ClusterAuthorizationFailed.Code}}})
 
@@ -126,11 +126,11 @@ func TestAddTo_caps_the_response_and_says_what_it_omits(t *testing.T) {
 	}
 	all[rows-1].sumUp()
 
-	answer := answerOf(1, all...)
-	if encoded, _ := owntags.Get(&answer.Response.UnknownTags, owntags.Clients); len(encoded) > maxResponseBytes {
+	outcome := outcomeOf(1, all...)
+	if encoded, _ := owntags.Get(&outcome.Response.UnknownTags, owntags.Clients); len(encoded) > maxResponseBytes {
 		t.Errorf("the list has %d bytes, want at most %d", len(encoded), maxResponseBytes)
 	}
-	got, _ := Combine([]Answer{answer})
+	got, _ := Combine([]Outcome{outcome})
 	expect.Equal(t, "listed and omitted rows", len(got.Clients)+got.OmittedRows, rows)
 	expect.Equal(t, "the bytes of the last listed row", got.Clients[len(got.Clients)-1].Produced, int64(got.OmittedRows))
 	expect.Equal(t, "sentences about omissions", len(got.Omissions()), 1)
@@ -141,7 +141,7 @@ func TestAddTo_caps_the_response_and_says_what_it_omits(t *testing.T) {
 }
 
 func FuzzTaggedField(f *testing.F) {
-	encoded, _ := owntags.Get(&answerOf(1, denied("a", kmsg.ACLResourceTypeTopic, "orders"),
+	encoded, _ := owntags.Get(&outcomeOf(1, denied("a", kmsg.ACLResourceTypeTopic, "orders"),
 		producer("b", Topic{"orders", Bytes{1, 2}})).Response.UnknownTags, owntags.Clients)
 	f.Add(encoded)
 	f.Add([]byte(`{"topic": "orders"}`))
@@ -150,7 +150,7 @@ func FuzzTaggedField(f *testing.F) {
 		req.UnknownTags.Set(owntags.Clients, field)
 		resp.UnknownTags.Set(owntags.Clients, field)
 		query, _ := QueryOf(req)
-		all, _ := Combine([]Answer{{Broker: 1, Response: resp}, {Broker: 2, Response: resp}})
+		all, _ := Combine([]Outcome{{Broker: 1, Response: resp}, {Broker: 2, Response: resp}})
 		all.Restrict(callerOf("secret"))
 		all.KeepTopic(query.Topic)
 		for _, c := range all.Clients {

@@ -58,12 +58,12 @@ func (s *Session) listClients(ctx context.Context, topic string) error {
 			return s.unlistedTopic(ctx, topic, listed)
 		}
 	}
-	answers, err := s.askForClients(ctx, clients.Query{Topic: topic})
+	outcomes, err := s.askForClients(ctx, clients.Query{Topic: topic})
 	if err != nil {
 		return err
 	}
 
-	all, missing := clients.Combine(answers)
+	all, missing := clients.Combine(outcomes)
 	var failed []string
 	for _, m := range missing {
 		if errors.Is(m.Err, kerr.ClusterAuthorizationFailed) {
@@ -75,7 +75,7 @@ func (s *Session) listClients(ctx context.Context, topic string) error {
 		}
 	}
 
-	if len(missing) < len(answers) {
+	if len(missing) < len(outcomes) {
 		if err := s.showClients(all, missing, topic); err != nil {
 			return err
 		}
@@ -94,7 +94,7 @@ func (s *Session) listClients(ctx context.Context, topic string) error {
 }
 
 // askForClients asks all brokers at the same time.
-func (s *Session) askForClients(ctx context.Context, query clients.Query) ([]clients.Answer, error) {
+func (s *Session) askForClients(ctx context.Context, query clients.Query) ([]clients.Outcome, error) {
 	request := kmsg.NewPtrDescribeClusterRequest()
 	request.IncludeFencedBrokers = true
 	cluster, err := request.RequestWith(ctx, s.client)
@@ -107,10 +107,10 @@ func (s *Session) askForClients(ctx context.Context, query clients.Query) ([]cli
 
 	ctx, cancel := context.WithTimeout(ctx, clientsTimeout)
 	defer cancel()
-	answers := make([]clients.Answer, len(cluster.Brokers))
+	outcomes := make([]clients.Outcome, len(cluster.Brokers))
 	var asking sync.WaitGroup
 	for i, b := range cluster.Brokers {
-		a := &answers[i]
+		a := &outcomes[i]
 		a.Broker = b.NodeID
 		if b.IsFenced {
 			a.Err = clients.ErrFenced
@@ -119,7 +119,7 @@ func (s *Session) askForClients(ctx context.Context, query clients.Query) ([]cli
 		asking.Go(func() { a.Response, a.Err = query.Request().RequestWith(ctx, s.client.Broker(int(b.NodeID))) })
 	}
 	asking.Wait()
-	return answers, nil
+	return outcomes, nil
 }
 
 func (s *Session) showClients(all clients.List, missing []clients.MissingBroker, topic string) error {

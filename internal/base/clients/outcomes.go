@@ -9,14 +9,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Answer is what has come of asking one broker: a response, or an error.
-type Answer struct {
+// Outcome is what has come of asking one broker: a response, or an error.
+type Outcome struct {
 	Broker   int32
 	Response *kmsg.DescribeClusterResponse
 	Err      error
 }
 
-// ErrFenced is the Answer of a broker that isn't asked, because it is fenced.
+// ErrFenced is the Outcome of a broker that isn't asked, because it is fenced.
 var ErrFenced = errors.New("it is fenced")
 
 // MissingBroker is a broker whose clients aren't known.
@@ -31,10 +31,10 @@ func (m MissingBroker) String() string {
 }
 
 // Combine returns the list of a cluster, and the brokers that haven't contributed to it.
-func Combine(answers []Answer) (all List, missing []MissingBroker) {
-	slices.SortFunc(answers, func(a, b Answer) int { return cmp.Compare(a.Broker, b.Broker) })
+func Combine(outcomes []Outcome) (all List, missing []MissingBroker) {
+	slices.SortFunc(outcomes, func(a, b Outcome) int { return cmp.Compare(a.Broker, b.Broker) })
 	var lists []List
-	for _, a := range answers {
+	for _, a := range outcomes {
 		var l List
 		err := a.Err
 		if err == nil {
