@@ -37,11 +37,12 @@ slow_tests() {
 }
 
 # Tests with real processes mostly wait, so more of them run at a time than there are processors.
-process_tests() { "$go" test -short -count=1 -p 2 -parallel 3 -timeout 30m "$@"; }
+# slow_tests has their slow ones.
+process_tests() { KBROKER_SKIP_SLOW_TESTS=1 "$go" test -short -count=1 -p 2 -parallel 3 -timeout 30m "$@"; }
 
 # These packages take most of the race detector's time, so it checks them only in the nightly run. Whole brokers still
 # meet it in internal/localcluster and internal/clusterlink.
-raced_nightly='./(storage|internal/(broker|cli/native|console|testcontainers/shell))'
+raced_nightly='./(cluster|handlers|storage|internal/(broker|cli/native|console|testcontainers/shell))'
 # The registry is tested through its REST API.
 raced="$(concurrent_packages | grep -vxE "$raced_nightly" | paste -sd ' ' -) ./internal/registry/rest"
 
@@ -54,9 +55,8 @@ raced="$(concurrent_packages | grep -vxE "$raced_nightly" | paste -sd ' ' -) ./i
 part "other systems and the public API" nice -n 19 "$make" --keep-going cross api APIFLAGS=-short VET_SYSTEMS= &
 part "linters" nice -n 19 "$make" lint LINT_SHORT=1 &
 
-part "real processes" process_tests ./compat-tests/{chaos,cluster,crash,scrub,program,testcontainers,oldlogs}
+part "real processes" process_tests ./compat-tests/{chaos,cluster,crash,scrub,program,testcontainers}
 part "slow tests" slow_tests
-part "generated suites" "$go" test -short -count=1 -tags synctests ./internal/testutil/suitegen
 part "race detector" "$make" race RACEFLAGS=-short RACED="$raced"
 wait
 

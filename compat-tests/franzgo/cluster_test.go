@@ -32,7 +32,6 @@ func records() int {
 // TestKgoSuite_ACC_01_REPL_01_cluster runs franz-go's own tests against three brokers, with three replicas of
 // everything.
 func TestKgoSuite_ACC_01_REPL_01_cluster(t *testing.T) {
-	testkit.Slow(t)
 	t.Parallel()
 	suite := buildKgoSuite(t)
 	c := startCluster(t)

@@ -33,6 +33,9 @@ type kgoSuite struct{ bin, dir string }
 
 func buildKgoSuite(t *testing.T) kgoSuite {
 	t.Helper()
+	if testing.Short() {
+		t.Skip("with -short, it takes too long; make nightly-clients runs it")
+	}
 	const pkg = "github.com/twmb/franz-go/pkg/kgo"
 	bin := t.TempDir() + "/kgo.test"
 	build := exec.CommandContext(t.Context(), "go", "test", "-c", "-ldflags=-s -w", "-o", bin, pkg)
@@ -105,12 +108,10 @@ func (s kgoSuite) run(ctx context.Context, seeds string, replicas, records int, 
 // TestKgoSuite_ACC_01 runs franz-go's own tests, from its module, against the built broker, those of transactions too
 // (TestTxnEtl).
 func TestKgoSuite_ACC_01(t *testing.T) {
-	if testing.Short() {
-		t.Skip("with -short, the suite runs only against a cluster")
-	}
 	t.Parallel()
+	suite := buildKgoSuite(t)
 	b := proc.Start(t, "--set", kgoDeliveryLimit)
-	if err := buildKgoSuite(t).run(t.Context(), b.Addr, 1, 50000); err != nil {
+	if err := suite.run(t.Context(), b.Addr, 1, 50000); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -52,7 +52,7 @@ func TestSuites_of_franz_go_pass_whatever_ran_before(t *testing.T) {
 	// good, unless this tag has replaced franz-go's mutexes with channels.
 	build, _ := debug.ReadBuildInfo()
 	if !slices.Contains(build.Settings, debug.BuildSetting{Key: "-tags", Value: "synctests"}) {
-		t.Skip("it needs -tags synctests, which make test-more and the nightly run pass")
+		t.Skip("it needs -tags synctests, which make nightly-unit passes")
 	}
 	// A suite with three brokers takes four times as long.
 	for brokers, count := range map[int]int{1: max(2, testkit.Sample(12)), 3: testkit.Sample(4)} {
