@@ -18,7 +18,7 @@ import (
 // TestScenarios runs the scripts in testdata on a fetcher that is connected. They play the leader and the logs. After
 // each line they show the work that it gives and the requests that are sent; ";" puts several commands before that.
 //
-//	follow PARTITION@OFFSET ... [epoch=1] [last=0] [start=0] [throttled=yes]           unfollow PARTITION
+//	follow PARTITION@OFFSET ... [epoch=1] [last=0] [start=0] [unconfirmed=0] [throttled=yes]      unfollow PARTITION
 //	answer [session=5] [error=CODE] [, PARTITION [records=BYTES] [hw=] [error=CODE] [diverges=EPOCH/END]] ...
 //	offset PARTITION@OFFSET [epoch=] [error=CODE]      answers a ListOffsets
 //	done PARTITION@OFFSET [start=0] [fails=full|broken|fenced]      its last work is done, and its log ends there
@@ -93,7 +93,8 @@ func (d *driver) command(c scenario.Command, rows []string) {
 		for _, w := range c.Words {
 			tp, key, offset := d.place(w)
 			d.f.follow(tp, key.topic, position{leaderEpoch: int32(c.Int("epoch", 1)), offset: offset,
-				logStart: c.Int("start", 0), lastFetchedEpoch: int32(c.Int("last", 0))}, c.Text("throttled", "") != "")
+				logStart: c.Int("start", 0), lastFetchedEpoch: int32(c.Int("last", 0)), unconfirmed: c.Int("unconfirmed", 0)},
+				c.Text("throttled", "") != "")
 		}
 	case "unfollow":
 		_, key, _ := d.place(c.Words[0])
@@ -209,6 +210,9 @@ func (d *driver) fetchText(r *kmsg.FetchRequest) string {
 			}
 			if p.LogStartOffset != 0 {
 				text += fmt.Sprintf(" start=%d", p.LogStartOffset)
+			}
+			if _, unconfirmed := replica.DecodeOwnFields(p.ReplicaDirectoryID); unconfirmed != 0 {
+				text += fmt.Sprintf(" unconfirmed=%d", unconfirmed)
 			}
 		}
 	}

@@ -191,6 +191,11 @@ func (f *Fetcher) Report(now int64, w *Work, at replica.FollowerPosition, follow
 		// in tiered storage, so it discards its local log and restarts at the end of the remote log. Keep the flag for the
 		// retry.
 		p.at.skipsRemote = at.SkipsRemote
+		// A response whose records don't fit still confirms the log, and may commit it. If the leader weren't told, it could
+		// ask for the truncation of committed records.
+		if following && at.LeaderEpoch == p.at.leaderEpoch && at.Offset == p.at.offset {
+			p.at.unconfirmed = at.Unconfirmed
+		}
 		f.delayPartition(now, p)
 	}
 
