@@ -230,6 +230,23 @@ func TestExcuse_mayRejectSequence_only_for_a_batch_that_the_log_may_have_missed(
 	}
 }
 
+func TestExcuse_trackInterruptedRestart_only_deleted_records_that_are_skipped(t *testing.T) {
+	w := bareWorld()
+	w.Expired[table], w.History.Forgotten = 4, map[string]int64{}
+	w.trackInterruptedRestart(table, 2)
+	expect.Equal(t, "after skipping some deleted records", w.History.Forgotten[table.String()], 2)
+	w.trackInterruptedRestart(table, 6)
+	expect.Equal(t, "after skipping more than those", w.History.Forgotten[table.String()], 4)
+}
+
+func TestExcuse_mayHaveForgotten_no_producer_of_deleted_records_in_a_lossless_run(t *testing.T) {
+	w := bareWorld()
+	w.cfg, w.Expired[table], w.History.Forgotten = Config{Swarm: true, Seed: 2}, 1, map[string]int64{}
+	expect.Equal(t, "a producer whose record is deleted", w.mayHaveForgotten(table, 7, 9), false)
+	w.History.Forgotten[table.String()] = 1
+	expect.Equal(t, "a producer whose record a replica has skipped", w.mayHaveForgotten(table, 7, 9), true)
+}
+
 func TestExcuse_forgetDeleted_only_deleted_records_on_the_damaged_broker(t *testing.T) {
 	w := bareWorld()
 	l := &life{w: w, n: &node{}}

@@ -254,6 +254,9 @@ func (k *link) apply(w *fetcher.Work, p *replica.Partition) {
 			p.Name(), k.l.n.id, at.Leader, k.leader, end, p.LogEndOffset())
 	}
 	k.l.w.trackRestart(p, end)
+	if start, restarts := w.StartAt(); restarts && k.l.Dead {
+		k.l.w.trackInterruptedRestart(p.Name(), start)
+	}
 	if r := k.l.replicas[p.Name()]; r != nil && r.p == p {
 		k.trackWork(r, w, end, err)
 	}

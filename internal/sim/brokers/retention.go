@@ -141,6 +141,12 @@ func (w *world) trackRestart(follower *replica.Partition, endBefore int64) {
 	}
 }
 
+// trackInterruptedRestart is trackRestart for a follower that has died while it skipped to an offset. Its next process
+// may complete that.
+func (w *world) trackInterruptedRestart(tp storage.TopicPartition, start int64) {
+	w.History.Forgotten[tp.String()] = max(w.History.Forgotten[tp.String()], min(start, w.Expired[tp]))
+}
+
 // forgetDeleted updates History.Forgotten for a damaged replica. It can't learn the producers of deleted records again.
 func (l *life) forgetDeleted(tp storage.TopicPartition) {
 	if w := l.w; w.cfg.Swarm && l.n == w.damaged {
