@@ -88,6 +88,7 @@ func TestDiskBudget_an_abandoned_transaction_is_aborted_although_commits_are_rej
 	b := proc.Start(t, "--disk-budget", "16MiB", "--set", "offsets.topic.num.partitions=1", "--set",
 		"transaction.abort.timed.out.transaction.cleanup.interval.ms=1000")
 	cl := client(t, b)
+	keep(t, cl, 13) // commits must fill the rest before the transaction times out
 	testkit.CreateTopic(t, cl, "by-time", 8, 1)
 	commits := committing(cl)
 	repeat(t, 1, commits)
@@ -113,7 +114,7 @@ func TestDiskBudget_an_abandoned_transaction_is_aborted_although_commits_are_rej
 	expect.RequireEqual(t, "TxnOffsetCommit", committed.Topics[0].Partitions[0].ErrorCode, 0)
 
 	// Small commits use up what the large ones have left.
-	repeat(t, 4000, func(ctx context.Context, n int) (int, error) {
+	repeat(t, 1000, func(ctx context.Context, n int) (int, error) {
 		if metric(t, b, "kbroker_disk_refused_writes_total") > 0 {
 			var small kadm.Offsets
 			small.AddOffset("by-time", 0, int64(n), -1)
@@ -126,6 +127,7 @@ func TestDiskBudget_an_abandoned_transaction_is_aborted_although_commits_are_rej
 		_, _ = commits(limited, n) // the next call sees a rejection
 		return 0, nil
 	})
+	expect.Equal(t, "whether commits were rejected", metric(t, b, "kbroker_disk_refused_writes_total") > 0, true)
 	repeat(t, 4000, commits)
 }
 
