@@ -96,8 +96,12 @@ func TestTheCopyOfACompactedLogResumesAfterRestarts(t *testing.T) {
 	}
 	deleteKey(t, c, cl, "0")
 	throttle := func(bytesPerSecond string) {
-		testkit.Must(admin.AlterBrokerConfigs(t.Context(),
-			[]kadm.AlterConfig{{Name: "follower.replication.throttled.rate", Value: &bytesPerSecond}}, 3))
+		// After its restart, the other brokers may not list broker 3 yet.
+		testkit.Eventually(t, patience, func() error {
+			_, err := admin.AlterBrokerConfigs(t.Context(),
+				[]kadm.AlterConfig{{Name: "follower.replication.throttled.rate", Value: &bytesPerSecond}}, 3)
+			return err
+		})
 	}
 	throttle("10000")
 	assign(t, cl, 1, 2, 3)
