@@ -33,7 +33,7 @@ func TestBrokers(t *testing.T) {
 	total.ExpiredProducers, total.CleanerPauses, total.AbortedCleanings, total.BrokenMinorities = n, n, n, n
 	total.StaleTransactions, total.Blackouts, total.Resignations, total.Conflicts = n, n, n, n
 	total.MirrorChecks, total.MirrorCopies, total.InterruptedCopies, total.SourceRollbacks = n, n, n, n
-	total.Promotions = n
+	total.Promotions, total.EarlyRolls, total.FullFollowerCleanings = n, n, n
 	seeds.Often(t, total, n, 10)
 }
 
