@@ -118,8 +118,8 @@ type ActiveSegment[T any] struct {
 	Uploaded bool
 }
 
-// minUploadBytes returns the size of the smallest segment that is rolled for an upload. Its files don't stay, so that
-// is below MinRollBytes if the smaller ones of that many partitions could take much of the capacity.
+// minUploadBytes returns the size of the smallest segment that is rolled for an upload. It shrinks with the number of
+// tiered partitions, so that the segments below it take at most a quarter of the capacity.
 func (r Room) minUploadBytes(partitions int64) int64 {
 	return min(MinRollBytes, r.capacityBytes/activeDivisor/partitions+1)
 }

@@ -193,7 +193,8 @@ func (f *Fetcher) Report(now int64, w *Work, at replica.FollowerPosition, follow
 		p.at.skipsRemote = at.SkipsRemote
 		// A response whose records don't fit still confirms the log, and may commit it. If the leader weren't told, it could
 		// ask for the truncation of committed records.
-		if following && at.LeaderEpoch == p.at.leaderEpoch && at.Offset == p.at.offset {
+		samePosition := following && at.LeaderEpoch == p.at.leaderEpoch && at.Offset == p.at.offset
+		if samePosition {
 			p.at.unconfirmed = at.Unconfirmed
 		}
 		f.delayPartition(now, p)

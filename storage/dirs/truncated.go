@@ -27,8 +27,8 @@ const (
 // errNoRoomForCopy is the reason why KeepMirrored keeps no copy.
 var errNoRoomForCopy = errors.New("it would take the disk space that the records need when they are fetched again")
 
-// KeepMirrored is KeepTruncated for a mirror's whole log, which is about to be emptied and fetched again. So may all of
-// the link's logs, so it leaves space for as many bytes as all copies have, and half as many again.
+// KeepMirrored is KeepTruncated for a mirror's whole log, which is about to be emptied and fetched again. The logs of
+// the earlier copies may be empty too, so it keeps a copy only if 1.5 times the size of all copies is free.
 func (m *Manager) KeepMirrored(l *storage.Log) (dir string, err error) {
 	d := m.dirOf(l)
 	needed := d.copiedBytes.Load() + l.Size()
