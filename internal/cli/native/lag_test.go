@@ -104,11 +104,11 @@ func TestCommands_after_an_aborted_transaction(t *testing.T) {
 func TestGroupDescribe_does_not_use_up_a_scenario(t *testing.T) {
 	b := kbrokertest.Start(t, kbrokertest.Topic("orders", 2))
 	s := shell{t, b.Addr()}
+	b.StartScenario(t, kbrokertest.Scenario{Name: kbrokertest.LatePartition})
 	for partition := range int32(2) {
 		b.Produce(t, "orders", kbrokertest.NewRecord{Partition: &partition, Value: []byte("one")})
 	}
 	s.want("", "group move billing orders --create", "lag 2.")
-	b.StartScenario(t, kbrokertest.Scenario{Name: kbrokertest.LatePartition})
 	before := b.Scenarios(t)
 	for range 4 {
 		s.want("", "group describe billing", "orders")
