@@ -23,18 +23,19 @@ func NewBatcher(maxBytes, recordBytes int) *Batcher {
 	return b
 }
 
-// Batches iterates over the encoded batches of some records. Each is valid until the next one is built.
-func (b *Batcher) Batches(records iter.Seq[Record]) iter.Seq[[]byte] {
+// Batches iterates over the encoded batches of some records, each of which comes with the timestamp that replaces its
+// own. A batch is valid until the next one is built.
+func (b *Batcher) Batches(records iter.Seq2[*Record, int64]) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		b.builder.Reset()
-		for r := range records {
+		for r, millis := range records {
 			if !hasSpace(b.builder, r, b.maxBytes) {
 				if !yield(b.builder.BuildIn(b.built)) {
 					return
 				}
 				b.builder.Reset()
 			}
-			b.builder.Append(r.TimestampMillis, r.Key, r.Value, r.Headers...)
+			b.builder.Append(millis, r.Key, r.Value, r.Headers...)
 		}
 		if b.builder.Len() > 0 {
 			yield(b.builder.BuildIn(b.built))

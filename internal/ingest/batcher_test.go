@@ -2,8 +2,8 @@ package ingest
 
 import (
 	"bytes"
+	"iter"
 	"math/rand/v2"
-	"slices"
 	"testing"
 )
 
@@ -19,7 +19,7 @@ func TestBatcher_builds_the_batches_of_NextBatch(t *testing.T) {
 		}
 
 		rest := records
-		for got := range batcher.Batches(slices.Values(records)) {
+		for got := range batcher.Batches(withTimestamps(records)) {
 			want, n, err := NextBatch(rest, maxBytes)
 			if err != nil || !bytes.Equal(got, want.Bytes()) {
 				t.Fatalf("got the batch %x, want %x (%v)", got, want.Bytes(), err)
@@ -28,6 +28,16 @@ func TestBatcher_builds_the_batches_of_NextBatch(t *testing.T) {
 		}
 		if len(rest) > 0 {
 			t.Fatalf("%d of %d records are in no batch", len(rest), len(records))
+		}
+	}
+}
+
+func withTimestamps(records []Record) iter.Seq2[*Record, int64] {
+	return func(yield func(*Record, int64) bool) {
+		for _, r := range records {
+			if !yield(&Record{Key: r.Key, Value: r.Value}, r.TimestampMillis) {
+				return
+			}
 		}
 	}
 }

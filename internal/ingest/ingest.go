@@ -91,7 +91,7 @@ const recordOverhead, headerOverhead = 64, 10
 func NextBatch(records []Record, maxBytes int) (b batch.Batch, n int, err error) {
 	builder := batch.NewBuilder()
 	for _, r := range records {
-		if !hasSpace(builder, r, maxBytes) {
+		if !hasSpace(builder, &r, maxBytes) {
 			break
 		}
 		builder.Append(r.TimestampMillis, r.Key, r.Value, r.Headers...)
@@ -101,7 +101,7 @@ func NextBatch(records []Record, maxBytes int) (b batch.Batch, n int, err error)
 }
 
 // MaxBytes returns an upper bound for the bytes that the record takes in a batch.
-func (r Record) MaxBytes() int {
+func (r *Record) MaxBytes() int {
 	size := len(r.Key) + len(r.Value) + recordOverhead
 	for _, h := range r.Headers {
 		size += len(h.Key) + len(h.Value) + headerOverhead
@@ -110,6 +110,6 @@ func (r Record) MaxBytes() int {
 }
 
 // hasSpace reports whether a batch can take another record. An empty batch always can.
-func hasSpace(builder *batch.Builder, r Record, maxBytes int) bool {
+func hasSpace(builder *batch.Builder, r *Record, maxBytes int) bool {
 	return builder.Len() == 0 || builder.Size()+r.MaxBytes() <= maxBytes
 }

@@ -2,6 +2,7 @@ package setup
 
 import (
 	"context"
+	"slices"
 	"sync"
 
 	"github.com/kbroker/kbroker/internal/ingest"
@@ -52,12 +53,13 @@ type preparedRecords struct {
 	schemas map[schemaLookup]schemaIdentity
 }
 
-// pack moves the records, and their keys and values, next to each other. Encoding leaves them scattered among its
-// garbage, and a reset would spend much of its time waiting for memory.
+// pack moves each partition's records, and their keys and values, next to each other. Encoding leaves them scattered
+// among its garbage, and a reset would spend much of its time waiting for memory.
 func (p *preparedRecords) pack() {
-	size := 0
-	for _, r := range p.records {
+	size, indexes := 0, make([][]int, p.partitions)
+	for i, r := range p.records {
 		size += len(r.Key) + len(r.Value)
+		indexes[r.partition] = append(indexes[r.partition], i)
 	}
 	packed, data := make([]preparedRecord, len(p.records)), make([]byte, 0, size)
 	moved := func(b []byte) []byte {
@@ -67,10 +69,11 @@ func (p *preparedRecords) pack() {
 		data = append(data, b...)
 		return data[len(data)-len(b):]
 	}
-	for i, r := range p.records {
-		packed[i] = *r
-		packed[i].Key, packed[i].Value = moved(r.Key), moved(r.Value)
-		p.records[i] = &packed[i]
+	for to, from := range slices.Concat(indexes...) {
+		r := &packed[to]
+		*r = *p.records[from]
+		r.Key, r.Value = moved(r.Key), moved(r.Value)
+		p.records[from] = r
 	}
 }
 

@@ -34,8 +34,14 @@ type partitionRecords struct {
 	maxBytes int
 }
 
-func newEncodedRecords(partitions int32) *encodedRecords {
-	return &encodedRecords{partitions: make([]partitionRecords, partitions), oldestMillis: math.MaxInt64}
+func newEncodedRecords(planned topic) *encodedRecords {
+	e := &encodedRecords{partitions: make([]partitionRecords, planned.Partitions), oldestMillis: math.MaxInt64}
+	// Keys spread the records almost evenly, so few partitions outgrow this.
+	share := planned.records.Len() / len(e.partitions)
+	for i := range e.partitions {
+		e.partitions[i].records = make([]*preparedRecord, 0, share+share/8)
+	}
+	return e
 }
 
 func (e *encodedRecords) add(index int, r *preparedRecord, millis int64) {
@@ -59,15 +65,13 @@ func (e *encodedRecords) newBatcher(maxBatchBytes int) *ingest.Batcher {
 	return ingest.NewBatcher(maxBatchBytes, largest)
 }
 
-// take iterates over the records of a partition, and releases them.
-func (e *encodedRecords) take(partition int) iter.Seq[ingest.Record] {
+// take iterates over the records of a partition with their timestamps, and releases them.
+func (e *encodedRecords) take(partition int) iter.Seq2[*ingest.Record, int64] {
 	records := e.partitions[partition].records
 	e.partitions[partition].records = nil
-	return func(yield func(ingest.Record) bool) {
+	return func(yield func(*ingest.Record, int64) bool) {
 		for _, r := range records {
-			stamped := r.Record
-			stamped.TimestampMillis = r.millisAt(e.nowMillis)
-			if !yield(stamped) {
+			if !yield(&r.Record, r.millisAt(e.nowMillis)) {
 				return
 			}
 		}
