@@ -268,11 +268,11 @@ export async function aMajorityIsLost(open) {
 export async function aDiskIsFull(open) {
   const page = await open(`${env("FULL")}/#/brokers`);
   await sees(page, "The disk of broker 1 is full");
-  await sees(page, "free disk space, delete topics");
+  await sees(page, "lower its retention.ms or retention.bytes, or delete it");
   await inspect(page, "full-brokers");
 
   await page.goto(`${env("FULL")}/#/topics/orders`);
-  await sees(page, "free disk space, delete topics");
+  await sees(page, "lower its retention.ms or retention.bytes, or delete it");
   await sees(page, "P0 ");
   await inspect(page, "full-records");
 
