@@ -92,6 +92,19 @@ def produce_librdkafka(s: Session, config: dict[str, object], transactional: boo
         s.report("sent")
 
 
+def lock_decoders_of_kafka_python() -> None:
+    """kafka-python 3.0 generates each decoder at its first use. If two threads do so at once, the decoder can stay
+    broken, and no consumer of the process gets records from then on."""
+    struct = importlib.import_module("kafka.protocol.schemas.fields.struct").StructField
+    decoder_of, lock = struct.compiled_decode_from, threading.RLock()
+
+    def locked(*args: object, **options: object) -> object:
+        with lock:
+            return decoder_of(*args, **options)
+
+    struct.compiled_decode_from = locked
+
+
 def consume_kafka_python(s: Session, config: dict[str, object], offset: int) -> None:
     partition = client.TopicPartition(s.topic, 0)
     with contextlib.closing(client.KafkaConsumer(**config)) as consumer:
@@ -165,6 +178,8 @@ def run(s: Session, verb: str, args: list[str]) -> None:
 
 
 def main() -> None:
+    if sys.argv[1] == "kafka":
+        lock_decoders_of_kafka_python()
     sessions: dict[str, Session] = {}
     for line in sys.stdin:
         name, verb, *args = line.split()
