@@ -54,7 +54,8 @@ func (r *resender) id() string {
 func (r *resender) open(ctx context.Context) error {
 	id := r.id()
 	init := kmsg.NewPtrInitProducerIDRequest()
-	init.TransactionalID, init.TransactionTimeoutMillis = &id, 60_000
+	// The transaction must outlast the trouble and the recovery from it, each of which can take a minute.
+	init.TransactionalID, init.TransactionTimeoutMillis = &id, 300_000
 	var got *kmsg.InitProducerIDResponse
 	err := r.patiently(ctx, func() (err error) {
 		got, err = init.RequestWith(ctx, r.cl)
