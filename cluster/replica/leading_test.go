@@ -426,12 +426,12 @@ func TestAppend_tells_the_disk_who_writes(t *testing.T) {
 			r.Origin = storage.OriginCoordinator
 		}
 		testkit.Must(n.p.Append(r))
-		expect.Equal(t, "the leader's writer", n.writer, want)
+		expect.Equal(t, "the leader's writer", n.writer.Load().(replica.Writer), want)
 	}
 
 	n.elect(2)
 	testkit.Check(t, n.p.Replicated(1, storedBatch(marker(), 3, 1), 0, 0))
-	expect.Equal(t, "the writer of a fetched marker", n.writer, replica.ByTransactionEnd)
+	expect.Equal(t, "the writer of a fetched marker", n.writer.Load().(replica.Writer), replica.ByTransactionEnd)
 	testkit.Check(t, n.p.Replicated(1, append(storedBatch(marker(), 4, 1), stored(5, 1)...), 0, 0))
-	expect.Equal(t, "the writer of a marker and a record", n.writer, replica.ByFollower)
+	expect.Equal(t, "the writer of a marker and a record", n.writer.Load().(replica.Writer), replica.ByFollower)
 }

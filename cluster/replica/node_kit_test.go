@@ -3,6 +3,7 @@ package replica_test
 import (
 	"encoding/binary"
 	"errors"
+	"sync/atomic"
 	"testing"
 
 	"github.com/kbroker/kbroker/cluster/metadata"
@@ -39,8 +40,8 @@ type node struct {
 	// openErr is what opening the log returns, and diskErr what admitting an append does.
 	openErr, diskErr error
 	noRoom           int
-	// writer is that of the latest append.
-	writer replica.Writer
+	// writer holds the replica.Writer of the latest append. Appends may be concurrent.
+	writer atomic.Value
 }
 
 func newNode(t *testing.T) *node {
@@ -64,7 +65,7 @@ func newNode(t *testing.T) *node {
 }
 
 func (n *node) Admit(_ *storage.Log, by replica.Writer, _ int) error {
-	n.writer = by
+	n.writer.Store(by)
 	return n.diskErr
 }
 
