@@ -65,9 +65,7 @@ var referenceScopes = []struct {
 		"Broker property"},
 	{Broker, "Brokers",
 		"The last column is the update mode: cluster-wide, per-broker, or read-only if a change needs a restart. A dynamic\n" +
-			"change applies immediately, unless that column says otherwise.\n\n" +
-			"`max.connections` and `max.connection.creation.rate` can also be set for one listener, in addition to the\n" +
-			"broker-wide limit: `listener.name.LISTENER.max.connections`, with the listener's name in lower case.",
+			"change applies immediately, unless that column says otherwise.",
 		"Update mode"},
 	{Group, "Groups", "If a group doesn't set a property, it inherits the broker property in the last column. If that " +
 		"isn't set either, the default applies.",
