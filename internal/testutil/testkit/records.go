@@ -17,6 +17,10 @@ func Produce(t testing.TB, cl *kgo.Client, records ...*kgo.Record) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), clientTimeout) // not Within: leak tests call this often
 	defer cancel()
+	if len(records) > 1 {
+		// Records for a second broker would wait for the ID at a mutex, which stops the clock of a synctest bubble.
+		_, _, _ = cl.ProducerID(ctx) // ProduceSync retries a failure, or reports it
+	}
 	Check(t, cl.ProduceSync(ctx, records...).FirstErr())
 }
 
